@@ -37,8 +37,8 @@ use tokio::{
 
 use self::{
     caller::Caller,
-    failures::{Claim, Failures, Lines},
-    given::Given,
+    failures::{Failures, LoginKey, LoginQueues},
+    given::Credentials,
     proxy::Proxies,
     refusal::Refusal,
     server::Peer,
@@ -50,11 +50,11 @@ use self::{
 static CHANGES: Semaphore = Semaphore::const_new(64);
 
 /// Maximum time that a request waits in the queue for its credentials to be verified.
-const TURN: Duration = Duration::from_secs(5);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a user name, in bytes.
 const NAME_LEN_MAX: usize = 512;
 /// Wildcard that matches every user in a list of users.
-const EVERYBODY: &str = "*";
+const ALL_USERS: &str = "*";
 
 /// Authentication method.
 #[derive(Debug, Clone)]
@@ -100,17 +100,17 @@ pub struct Power {
 
 impl Power {
     fn includes(&self, user: &str, groups: &[String]) -> bool {
-        self.users.iter().any(|one| one == user || one == EVERYBODY)
+        self.users.iter().any(|one| one == user || one == ALL_USERS)
             || groups.iter().any(|one| self.groups.contains(one))
     }
 }
 
 /// State of the middleware that authenticates and authorizes each request.
 pub struct Access {
-    way: Way,
+    authenticator: Authenticator,
     power: Power,
     failures: Failures,
-    lines: Lines,
+    queues: LoginQueues,
 }
 
 impl fmt::Debug for Access {
@@ -120,7 +120,7 @@ impl fmt::Debug for Access {
 }
 
 /// An initialized [`Method`], with its runtime state.
-enum Way {
+enum Authenticator {
     None,
     Basic(Users),
     Proxy(Proxies),
@@ -134,14 +134,14 @@ impl Access {
     /// # Errors
     /// Returns a message if the password file cannot be read or contains an unusable hash.
     pub fn new(method: Method, power: Power, reviews: Arc<dyn Reviews>) -> Result<Self, String> {
-        let way = match method {
-            Method::None => Way::None,
-            Method::Basic(file) => Way::Basic(Users::new(file)?),
-            Method::Proxy(proxies) => Way::Proxy(proxies),
-            Method::Token => Way::Token(Tokens::new(reviews)),
-            Method::Certificate => Way::Certificate,
+        let authenticator = match method {
+            Method::None => Authenticator::None,
+            Method::Basic(file) => Authenticator::Basic(Users::new(file)?),
+            Method::Proxy(proxies) => Authenticator::Proxy(proxies),
+            Method::Token => Authenticator::Token(Tokens::new(reviews)),
+            Method::Certificate => Authenticator::Certificate,
         };
-        Ok(Self { way, power, failures: Failures::default(), lines: Lines::default() })
+        Ok(Self { authenticator, power, failures: Failures::default(), queues: LoginQueues::default() })
     }
 
     /// Wraps `router` in the access check, which also covers requests that match no route.
@@ -149,11 +149,11 @@ impl Access {
         Router::new().fallback_service(router).layer(middleware::from_fn_with_state(Arc::new(self), admit))
     }
 
-    async fn judge(&self, parts: &Parts, changes: bool) -> Result<Caller, Refusal> {
+    async fn authorize(&self, parts: &Parts, changes: bool) -> Result<Caller, Refusal> {
         if let Some(why) = browser::refusal(&parts.headers, changes) {
             return Err(Refusal::Forbidden(why.to_owned()));
         }
-        let peer = parts.extensions.get::<Peer>().ok_or(Refusal::Busy("nobody can tell who asks"))?;
+        let peer = parts.extensions.get::<Peer>().ok_or(Refusal::Unavailable("nobody can tell who asks"))?;
         let caller = self.identify(peer, &parts.headers).await?;
         if changes && !caller.power {
             let name = caller.name.unwrap_or_default();
@@ -164,32 +164,36 @@ impl Access {
 
     async fn identify(&self, peer: &Peer, headers: &HeaderMap) -> Result<Caller, Refusal> {
         let from = peer.address.ip();
-        if let Way::Proxy(proxies) = &self.way
+        if let Authenticator::Proxy(proxies) = &self.authenticator
             && proxies.include(peer)
         {
-            let told = proxies.told(headers);
+            let identity = proxies.identity(headers);
             let (name, groups) =
-                told.ok_or_else(|| Refusal::Forbidden("the proxy does not tell who asks".to_owned()))?;
+                identity.ok_or_else(|| Refusal::Forbidden("the proxy does not tell who asks".to_owned()))?;
             return self.named(from, name, &groups);
         }
         if let Some(name) = &peer.certificate {
             return self.named(from, name.clone(), &[]);
         }
-        match &self.way {
-            Way::None if browser::asks_this_machine(headers) => Ok(Caller { name: None, from, power: true }),
-            Way::None => {
+        match &self.authenticator {
+            Authenticator::None if browser::host_is_loopback(headers) => Ok(Caller { name: None, from, power: true }),
+            Authenticator::None => {
                 Err(Refusal::Forbidden("without users only localhost and loopback addresses are answered".to_owned()))
             }
-            Way::Basic(users) => match Given::with(headers) {
-                Given::Password(name, password) => self.by_password(users, from, name, password).await,
-                Given::Token(_) | Given::Nothing => Err(Refusal::Unknown("a user and a password are wanted")),
+            Authenticator::Basic(users) => match Credentials::with(headers) {
+                Credentials::Password(name, password) => self.by_password(users, from, name, password).await,
+                Credentials::Token(_) | Credentials::Nothing => {
+                    Err(Refusal::Unauthenticated("a user and a password are wanted"))
+                }
             },
-            Way::Token(tokens) => match Given::with(headers).token() {
+            Authenticator::Token(tokens) => match Credentials::with(headers).token() {
                 Some(token) => self.by_token(tokens, from, &token).await,
-                None => Err(Refusal::Unknown("a token of Kubernetes is wanted, as a bearer or as a password")),
+                None => Err(Refusal::Unauthenticated("a token of Kubernetes is wanted, as a bearer or as a password")),
             },
-            Way::Proxy(_) => Err(Refusal::Forbidden("ask through the proxy, which tells who you are".to_owned())),
-            Way::Certificate => Err(Refusal::Forbidden("a client certificate is wanted".to_owned())),
+            Authenticator::Proxy(_) => {
+                Err(Refusal::Forbidden("ask through the proxy, which tells who you are".to_owned()))
+            }
+            Authenticator::Certificate => Err(Refusal::Forbidden("a client certificate is wanted".to_owned())),
         }
     }
 
@@ -201,26 +205,27 @@ impl Access {
         Ok(Caller { power: self.power.includes(&name, groups), name: Some(name), from })
     }
 
-    fn may_try(&self, claim: &Claim) -> Result<(), Refusal> {
-        self.failures.wait(claim).map_or(Ok(()), |left| Err(Refusal::Wait(left)))
+    fn check_rate_limit(&self, key: &LoginKey) -> Result<(), Refusal> {
+        self.failures.wait(key).map_or(Ok(()), |left| Err(Refusal::RateLimited(left)))
     }
 
     /// Waits for a permit to verify credentials, then counts the login attempt. The rate limit is checked again after
     /// the wait, because other attempts for the same user and address may have reached it in the meantime.
     async fn attempt(
         &self,
-        claim: &Claim,
-        turn: impl Future<Output = Option<OwnedSemaphorePermit>>,
+        key: &LoginKey,
+        permit: impl Future<Output = Option<OwnedSemaphorePermit>>,
     ) -> Result<OwnedSemaphorePermit, Refusal> {
-        let turn = async {
-            let line = self.lines.of(claim);
-            let _first = line.acquire().await.ok()?;
-            turn.await
+        let permit = async {
+            let queue = self.queues.of(key);
+            let _first = queue.acquire().await.ok()?;
+            permit.await
         };
-        let turn = timeout(TURN, turn).await.ok().flatten().ok_or(Refusal::Busy("too many ask at once"))?;
-        self.may_try(claim)?;
-        self.failures.count(claim);
-        Ok(turn)
+        let permit =
+            timeout(QUEUE_TIMEOUT, permit).await.ok().flatten().ok_or(Refusal::Unavailable("too many ask at once"))?;
+        self.check_rate_limit(key)?;
+        self.failures.count(key);
+        Ok(permit)
     }
 
     async fn by_password(
@@ -230,45 +235,45 @@ impl Access {
         name: String,
         password: SecretString,
     ) -> Result<Caller, Refusal> {
-        const WRONG: Refusal = Refusal::Unknown("the user or the password is wrong");
+        const WRONG: Refusal = Refusal::Unauthenticated("the user or the password is wrong");
         if name.len() > NAME_LEN_MAX {
             return Err(WRONG);
         }
-        let claim = Claim::new(from, &name);
-        self.may_try(&claim)?;
+        let key = LoginKey::new(from, &name);
+        self.check_rate_limit(&key)?;
         let unread = |error: std::io::Error| {
             tracing::error!("users of the API cannot log in: {error}");
-            Refusal::Busy("the users cannot be read")
+            Refusal::Unavailable("the users cannot be read")
         };
-        if !users.remembers(&name, &password).await.map_err(unread)? {
-            let turn = self.attempt(&claim, users.turn()).await?;
-            if !users.prove(&name, password, turn).await.map_err(unread)? {
+        if !users.is_cached(&name, &password).await.map_err(unread)? {
+            let permit = self.attempt(&key, users.permit()).await?;
+            if !users.verify(&name, password, permit).await.map_err(unread)? {
                 tracing::warn!(%from, "somebody at {from} gave a wrong user or password for the API");
                 return Err(WRONG);
             }
-            self.failures.forgive(&claim);
+            self.failures.uncount(&key);
         }
         self.named(from, name, &[])
     }
 
     async fn by_token(&self, tokens: &Tokens, from: IpAddr, token: &SecretString) -> Result<Caller, Refusal> {
-        let claim = Claim::new(from, &tokens::digest(token));
-        self.may_try(&claim)?;
-        let holder = match tokens.remembers(token) {
+        let key = LoginKey::new(from, &tokens::digest(token));
+        self.check_rate_limit(&key)?;
+        let holder = match tokens.cached(token) {
             Some(holder) => holder,
             None => {
-                let turn = self.attempt(&claim, tokens.turn()).await?;
-                let answer = tokens.ask(token, turn).await;
-                let answer = answer.map_err(|error| {
-                    self.failures.forgive(&claim);
+                let permit = self.attempt(&key, tokens.permit()).await?;
+                let response = tokens.review(token, permit).await;
+                let response = response.map_err(|error| {
+                    self.failures.uncount(&key);
                     tracing::warn!("tokens for the API cannot be reviewed: {error}");
-                    Refusal::Busy("the api server does not tell whose token this is")
+                    Refusal::Unavailable("the api server does not tell whose token this is")
                 });
-                let Some(holder) = answer? else {
+                let Some(holder) = response? else {
                     tracing::warn!(%from, "somebody at {from} gave a token for the API that is nobody's");
-                    return Err(Refusal::Unknown("the token is not valid"));
+                    return Err(Refusal::Unauthenticated("the token is not valid"));
                 };
-                self.failures.forgive(&claim);
+                self.failures.uncount(&key);
                 holder
             }
         };
@@ -283,35 +288,39 @@ impl Access {
 /// refusal.
 async fn admit(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
-    let changes = rules::changes(&parts.method, parts.uri.path());
-    let answer = match access.judge(&parts, changes).await {
+    let changes = rules::is_write(&parts.method, parts.uri.path());
+    let response = match access.authorize(&parts, changes).await {
         Ok(caller) if changes => match CHANGES.try_acquire() {
-            Ok(turn) => {
-                tell(&parts, &caller);
-                finished(turn, caller::answering(caller, next.run(Request::from_parts(parts, body)))).await
+            Ok(permit) => {
+                log_write_request(&parts, &caller);
+                run_to_completion(permit, caller::scope(caller, next.run(Request::from_parts(parts, body)))).await
             }
-            Err(_) => Refusal::Busy("too many changes are under way").into_response(),
+            Err(_) => Refusal::Unavailable("too many changes are under way").into_response(),
         },
-        Ok(caller) => caller::answering(caller, next.run(Request::from_parts(parts, body))).await,
+        Ok(caller) => caller::scope(caller, next.run(Request::from_parts(parts, body))).await,
         Err(refusal) => refusal.into_response(),
     };
-    browser::harden(answer)
+    browser::harden(response)
 }
 
 /// Runs the handler of a write request in its own task, so that it completes even if the client disconnects. A change
 /// and its audit entry are two separate writes, and canceling the handler could leave only one of them.
-async fn finished(turn: SemaphorePermit<'static>, answer: impl Future<Output = Response> + Send + 'static) -> Response {
-    let answer = async move {
-        let answer = answer.await;
-        drop(turn);
-        answer
+async fn run_to_completion(
+    permit: SemaphorePermit<'static>,
+    response: impl Future<Output = Response> + Send + 'static,
+) -> Response {
+    let response = async move {
+        let response = response.await;
+        drop(permit);
+        response
     };
-    let answer = tokio::spawn(answer).await;
-    answer.unwrap_or_else(|_| Refusal::Busy("the operator failed at this: it may be done in part").into_response())
+    let response = tokio::spawn(response).await;
+    response
+        .unwrap_or_else(|_| Refusal::Unavailable("the operator failed at this: it may be done in part").into_response())
 }
 
 /// Logs the user, address and path of a write request for the audit trail.
-fn tell(parts: &Parts, caller: &Caller) {
+fn log_write_request(parts: &Parts, caller: &Caller) {
     let user = caller.name.as_deref().unwrap_or("somebody");
     let from = parts.extensions.get::<Peer>().map(|peer| peer.address.to_string()).unwrap_or_default();
     let call = parts.uri.path();

@@ -137,7 +137,7 @@ fn operation(call: &Call, schemas: &mut SchemaGenerator) -> Value {
     let parameters = inside.chain(call.asked.iter().map(String::as_str));
     let parameters: Vec<_> =
         parameters.map(|name| json!({ "$ref": format!("#/components/parameters/{name}") })).collect();
-    let changes = rules::changes(&axum::http::Method::GET, &format!("{}{}", PREFIX.trim_end_matches('/'), call.path));
+    let changes = rules::is_write(&axum::http::Method::GET, &format!("{}{}", PREFIX.trim_end_matches('/'), call.path));
     let mut responses = json!({ "default": { "$ref": "#/components/responses/Error" } });
     if let Some(schema) = answer(call.answer, schemas) {
         let content = json!({ "application/json": { "schema": schema } });
@@ -173,13 +173,13 @@ fn answer(answer: Answer, schemas: &mut SchemaGenerator) -> Option<Value> {
 fn parameters() -> Map<String, Value> {
     let calls = orchestrator::calls();
     let parameter = |(name, about, number): &(&str, &str, bool)| {
-        let asked = calls.iter().any(|call| call.asked.iter().any(|asked| asked == name));
+        let in_query = calls.iter().any(|call| call.asked.iter().any(|query| query == name));
         let kind = if *number { "integer" } else { "string" };
-        let place = if asked { "query" } else { "path" };
-        let told = json!({
-            "name": name, "in": place, "required": !asked, "description": about, "schema": { "type": kind },
+        let place = if in_query { "query" } else { "path" };
+        let definition = json!({
+            "name": name, "in": place, "required": !in_query, "description": about, "schema": { "type": kind },
         });
-        ((*name).to_owned(), told)
+        ((*name).to_owned(), definition)
     };
     PARAMETERS.iter().map(parameter).collect()
 }

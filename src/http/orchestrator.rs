@@ -124,7 +124,7 @@ pub trait Clusters: Send + Sync + 'static {
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>>;
 
     /// Requests an operation, switchover or failover on a cluster and waits until it ends.
-    fn ask(&self, cluster: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked>;
+    fn ask(&self, cluster: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked>;
 
     /// Runs an operation to its end, and returns whether it had anything to do.
     fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
@@ -135,8 +135,13 @@ pub trait Clusters: Send + Sync + 'static {
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
 
     /// Acknowledges the cluster's unacknowledged recoveries that match `which`, so that their cooldown no longer blocks
-    /// the next recovery. Records the author and comment from `said`.
-    fn acknowledge(&self, cluster: &ClusterKey, which: Which, said: Said) -> BoxFuture<'_, Result<(), String>>;
+    /// the next recovery. Records the author and comment from `acknowledgment`.
+    fn acknowledge(
+        &self,
+        cluster: &ClusterKey,
+        which: Which,
+        acknowledgment: Said,
+    ) -> BoxFuture<'_, Result<(), String>>;
 
     /// Checks whether automatic recoveries are enabled globally.
     fn acts(&self) -> bool;
@@ -187,25 +192,25 @@ pub type Which = Box<dyn Fn(&MysqlFailover) -> bool + Send + Sync>;
 pub type Asked = Result<Option<MysqlFailover>, String>;
 
 /// Shared state of the handlers.
-type World = Arc<dyn Clusters>;
+type Backend = Arc<dyn Clusters>;
 
 /// Query parameters.
 type Parameters = Query<BTreeMap<String, String>>;
 
 /// Result of a handler.
-type Answer = Result<Response, Failure>;
+type ApiResult = Result<Response, ApiError>;
 
 /// Error message of a failed call.
 #[derive(Debug)]
-struct Failure(String);
+struct ApiError(String);
 
-impl<T: Into<String>> From<T> for Failure {
+impl<T: Into<String>> From<T> for ApiError {
     fn from(reason: T) -> Self {
         Self(reason.into())
     }
 }
 
-impl IntoResponse for Failure {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         error(self.0)
     }
@@ -224,7 +229,7 @@ pub fn below(prefix: &str, api: Router) -> Router {
 }
 
 /// Builds the router for `/api`. It performs no authentication, which is the job of [`super::access`].
-pub fn router(clusters: World) -> Router {
+pub fn router(clusters: Backend) -> Router {
     let api = Router::new().nest("/api", table().router.with_state(clusters));
     let api = api.layer(middleware::from_fn(guard)).layer(CompressionLayer::new());
     // Normalize the path before routing.
@@ -246,21 +251,24 @@ pub fn calls() -> Vec<Call> {
 }
 
 /// Returns the cluster that `hint` identifies, or all clusters if there is no hint.
-async fn meant(world: &World, hint: Option<&str>) -> Result<Vec<Cluster>, Failure> {
+async fn select_clusters(backend: &Backend, hint: Option<&str>) -> Result<Vec<Cluster>, ApiError> {
     match hint {
-        Some(hint) => Ok(vec![names::find(world, hint).await?]),
-        None => Ok(world.complete().await?),
+        Some(hint) => Ok(vec![names::find(backend, hint).await?]),
+        None => Ok(backend.complete().await?),
     }
 }
 
-/// Returns the responding clusters if `hold` finds the wanted item among them. Otherwise returns the complete list,
+/// Returns the responding clusters if `contains` finds the wanted item among them. Otherwise returns the complete list,
 /// which is an error while any cluster does not respond.
-async fn holding(world: &World, hold: impl Fn(&[Cluster]) -> bool + Send) -> Result<Vec<Cluster>, Failure> {
-    let clusters = world.all().await;
-    if hold(&clusters) {
+async fn clusters_containing(
+    backend: &Backend,
+    contains: impl Fn(&[Cluster]) -> bool + Send,
+) -> Result<Vec<Cluster>, ApiError> {
+    let clusters = backend.all().await;
+    if contains(&clusters) {
         return Ok(clusters);
     }
-    Ok(world.complete().await?)
+    Ok(backend.complete().await?)
 }
 
 /// Replaces any non-JSON response, such as one for an unknown path, with a JSON error envelope.
@@ -282,7 +290,7 @@ struct Envelope<T> {
 }
 
 /// Builds a success envelope.
-fn done(message: impl Into<String>, details: impl Serialize) -> Response {
+fn success(message: impl Into<String>, details: impl Serialize) -> Response {
     Json(Envelope { code: "OK", message: message.into(), details }).into_response()
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::EnvVar;
 
-use super::{Options, report::Told};
+use super::{Options, report::ReportBuilder};
 use crate::api::{
     common::Duration,
     mysql_cluster::{
@@ -49,40 +49,45 @@ pub(super) struct Script {
 
 /// Converts `scripts` to hooks and reports those that cannot be converted. `passwords` are the passwords in the file's
 /// other settings.
-pub(super) fn hooks(scripts: Vec<Script>, passwords: &[&str], options: &Options, told: &mut Told) -> Vec<Hook> {
+pub(super) fn hooks(
+    scripts: Vec<Script>,
+    passwords: &[&str],
+    options: &Options,
+    report: &mut ReportBuilder,
+) -> Vec<Hook> {
     let mut hooks: Vec<Hook> = Vec::new();
-    let mut made: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
+    let mut generated: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
     let mut left_out = false;
     for script in scripts {
         let (setting, name, required) = (script.setting, script.name.clone(), script.required);
-        let names = made.entry(setting).or_default();
+        let names = generated.entry(setting).or_default();
         let mut works = false;
         match options.hook_image.as_ref().map(|image| (image, command(&script, hooks.len(), passwords, options))) {
             None => left_out = true,
             Some((_, Err(problem))) => {
                 left_out = true;
-                told.note(setting, format!("left out {name}: {problem}"));
+                report.note(setting, format!("left out {name}: {problem}"));
             }
             Some((image, Ok(command))) => {
                 let obstacle = container::obstacle(&script.source);
                 works = obstacle.is_none();
                 if let Some(obstacle) = obstacle {
                     let effect = if script.aborts { "fail and refuse every operation that runs it" } else { "fail" };
-                    told.note(setting, format!("{name} is likely to {effect}: {obstacle}"));
+                    report.note(setting, format!("{name} is likely to {effect}: {obstacle}"));
                 }
                 names.push(name);
                 hooks.push(hook(script, command, image));
             }
         }
         if required && !works {
-            told.lose_safeguard(setting);
+            report.lose_safeguard(setting);
         }
     }
-    for (setting, names) in made {
-        told.value(setting, if names.is_empty() { "left out".to_owned() } else { names.join(", ") });
+    for (setting, names) in generated {
+        report.value(setting, if names.is_empty() { "left out".to_owned() } else { names.join(", ") });
     }
     if !hooks.is_empty() {
-        told.next.push(format!(
+        report.next.push(format!(
             "hooks: review the commands ({}), also for passwords. They run without root in a container that has only what its \
              image has, each for {TIMEOUT} at most; an exit code other than 0 is a failure. The chart needs jobs.enabled=true",
             hooks.len()
@@ -96,7 +101,7 @@ pub(super) fn hooks(scripts: Vec<Script>, passwords: &[&str], options: &Options,
             }
             Some(_) => "hooks: some commands are left out, see above",
         };
-        told.next.push(text.to_owned());
+        report.next.push(text.to_owned());
     }
     hooks
 }

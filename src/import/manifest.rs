@@ -125,7 +125,7 @@ fn differs<'a>(one: &'a Map<String, Value>, other: &'a Map<String, Value>) -> Op
 fn template(schema: &Value, spec: &MysqlClusterSpec) -> Result<Map<String, Value>, serde_json::Error> {
     let mut value = serde_json::to_value(spec)?;
     if let Some(schema) = schema.pointer("/properties/spec") {
-        slim(schema, &mut value);
+        strip_defaults(schema, &mut value);
     }
     Ok(value.as_object().cloned().unwrap_or_default())
 }
@@ -141,11 +141,11 @@ fn schemas() -> Result<BTreeMap<String, Value>, RenderError> {
 
 /// Removes the fields of `value` that equal their default in `schema`. Failover modes are always kept, so that the
 /// manifest shows whether Baton acts automatically.
-fn slim(schema: &Value, value: &mut Value) {
+fn strip_defaults(schema: &Value, value: &mut Value) {
     match value {
         Value::Object(fields) => fields.retain(|name, value| {
             let Some(schema) = schema.get("properties").and_then(|fields| fields.get(name)) else { return true };
-            slim(schema, value);
+            strip_defaults(schema, value);
             let acts =
                 schema.get("enum").and_then(Value::as_array).is_some_and(|words| words.contains(&json!("DetectOnly")));
             let default = schema.get("default").filter(|_| !acts);
@@ -153,7 +153,7 @@ fn slim(schema: &Value, value: &mut Value) {
         }),
         Value::Array(items) => {
             if let Some(schema) = schema.get("items") {
-                items.iter_mut().for_each(|item| slim(schema, item));
+                items.iter_mut().for_each(|item| strip_defaults(schema, item));
             }
         }
         _ => {}
@@ -173,7 +173,7 @@ pub fn values(objects: &[Object]) -> Result<Vec<Value>, RenderError> {
             Object::Fleet(fleet) => ("MysqlFleet", serde_json::to_value(fleet)?),
         };
         if let Some(schema) = schemas.get(kind) {
-            slim(schema, &mut value);
+            strip_defaults(schema, &mut value);
         }
         Ok(value)
     };

@@ -12,7 +12,7 @@ use super::{
     Imported, Options, Refused, bounded,
     clusters::{Named, listed, server, watched},
     manifest,
-    report::{Facts, Report, Told},
+    report::{Report, ReportBuilder, ReportInput},
     shortened,
 };
 use crate::{
@@ -35,9 +35,9 @@ pub fn import(text: &str, global: Option<&str>, name: &str, options: &Options) -
 
 fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> Result<Imported, Refused> {
     let file = File::read(text, global)?;
-    let mut told = Told::default();
-    told.next.extend(bounded(file.warnings.clone()));
-    let servers = servers(&file, &mut told)?;
+    let mut report = ReportBuilder::default();
+    report.next.extend(bounded(file.warnings.clone()));
+    let servers = servers(&file, &mut report)?;
     let addresses: Vec<_> = servers.iter().map(|(addr, _)| addr.clone()).collect();
     let named = Named { name: name.to_owned(), servers: addresses.iter().map(ToString::to_string).collect() };
     let named = listed(&[named], crate::api::mysql_cluster::MYSQL_PORT)?;
@@ -46,7 +46,7 @@ fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> R
     let cluster = hooks::Cluster { file: &file, addresses: &addresses, name: &name, secret: &secret };
     let mut spec = MysqlClusterSpec {
         cluster_name: Some(name.clone()).filter(|name| *name != object),
-        hooks: hooks::hooks(&cluster, options, &mut told),
+        hooks: hooks::hooks(&cluster, options, &mut report),
         ..watched(secret.clone())
     };
     let ports: BTreeSet<_> = servers.iter().map(|(addr, _)| addr.port()).collect();
@@ -54,32 +54,38 @@ fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> R
         spec.port = *port;
     }
     spec.servers = servers.into_iter().map(|(_, server)| server).collect();
-    let options = &Options { automatic: told.grant_automatic(options.automatic), ..options.clone() };
+    let options = &Options { automatic: report.grant_automatic(options.automatic), ..options.clone() };
     if options.automatic {
         spec.failover.mode = Mode::Automatic;
         if file.any("ping_type").is_some_and(|kind| kind.eq_ignore_ascii_case("INSERT")) {
             spec.detection.write_canary = WriteCanary::On;
         }
     }
-    let secret = account(&file, &secret, options, &mut told);
-    told.next.push(if options.automatic {
+    let secret = account(&file, &secret, options, &mut report);
+    report.next.push(if options.automatic {
         "stop masterha_manager before the manifest is applied: two programs that fail over get in each other's way".to_owned()
     } else {
         "apply the manifests beside MHA: Baton only says what it would do. docs/migration.md has the first week and the switch"
             .to_owned()
     });
     let specs = vec![(object, spec)];
-    let shown = specs.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?)));
-    let shown: Vec<_> = shown.collect::<Result<_, serde_json::Error>>().map_err(|error| error.to_string())?;
-    let facts =
-        Facts { groups: GROUPS, given: file.given(), unknown: &[], different: settings::DIFFERENT, specs: &shown };
-    let report = Report::new(&facts, told);
+    let spec_values = specs.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?)));
+    let spec_values: Vec<_> =
+        spec_values.collect::<Result<_, serde_json::Error>>().map_err(|error| error.to_string())?;
+    let input = ReportInput {
+        groups: GROUPS,
+        given: file.given(),
+        unknown: &[],
+        different: settings::DIFFERENT,
+        specs: &spec_values,
+    };
+    let report = Report::new(&input, report);
     let objects = secret.into_iter().chain(manifest::clusters(specs, options)).collect();
     Ok(Imported { objects, report })
 }
 
 /// Converts the server sections, in file order.
-fn servers(file: &File, told: &mut Told) -> Result<Vec<(ServerAddr, Server)>, Refused> {
+fn servers(file: &File, report: &mut ReportBuilder) -> Result<Vec<(ServerAddr, Server)>, Refused> {
     let mut servers: Vec<(ServerAddr, Server)> = Vec::new();
     let mut problems = Vec::new();
     for section in &file.servers {
@@ -107,16 +113,16 @@ fn servers(file: &File, told: &mut Told) -> Result<Vec<(ServerAddr, Server)>, Re
     };
     for (name, rule) in [("candidate_master", PromotionRule::Prefer), ("no_master", PromotionRule::MustNot)] {
         let those = with(rule);
-        told.value(name, if those.is_empty() { "none".to_owned() } else { format!("{rule:?} for {those}") });
+        report.value(name, if those.is_empty() { "none".to_owned() } else { format!("{rule:?} for {those}") });
         if file.default.contains_key(name) {
-            told.note(name, "in [server default] it had no effect");
+            report.note(name, "in [server default] it had no effect");
         }
     }
     let all = servers.iter().map(|(addr, _)| addr.to_string()).collect::<Vec<_>>().join(", ");
-    ["hostname", "ip", "port"].into_iter().for_each(|name| told.value(name, all.clone()));
-    told.note("hostname", "unlike MHA, Baton also finds replicas that are not listed, and can promote them");
+    ["hostname", "ip", "port"].into_iter().for_each(|name| report.value(name, all.clone()));
+    report.note("hostname", "unlike MHA, Baton also finds replicas that are not listed, and can promote them");
     if !file.others.is_empty() {
-        told.note("hostname", "left out the binary log servers, which are no members of a cluster");
+        report.note("hostname", "left out the binary log servers, which are no members of a cluster");
     }
     Ok(servers)
 }
@@ -138,7 +144,7 @@ fn rule(section: &Section) -> Option<PromotionRule> {
 }
 
 /// Builds the Secret with the MySQL accounts from the file.
-fn account(file: &File, name: &str, options: &Options, told: &mut Told) -> Option<manifest::Object> {
+fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilder) -> Option<manifest::Object> {
     let of = |key| file.servers.iter().map(|section| file.of(section, key)).collect::<BTreeSet<_>>();
     // Take the user and the password from the same server's section, so that they match.
     let one = |key: &str| {
@@ -148,12 +154,12 @@ fn account(file: &File, name: &str, options: &Options, told: &mut Told) -> Optio
     };
     for key in ["user", "password", "repl_user", "repl_password"] {
         if of(key).len() > 1 {
-            told.note(key, "it differs between servers; Baton uses one account for all, and the first is taken");
+            report.note(key, "it differs between servers; Baton uses one account for all, and the first is taken");
         }
     }
     let user = one("user").unwrap_or("root");
     let mut keys = vec![("username", user.to_owned())];
-    told.value("user", user);
+    report.value("user", user);
     let filled = options.passwords.then(|| one("password")).flatten();
     keys.push(("password", filled.unwrap_or("REPLACE-WITH-THE-PASSWORD").to_owned()));
     let replication = options.passwords.then(|| one("repl_user").zip(one("repl_password"))).flatten();
@@ -165,17 +171,17 @@ fn account(file: &File, name: &str, options: &Options, told: &mut Told) -> Optio
         None if written => "as in the file".to_owned(),
         None => "to be filled in, or written by --with-passwords".to_owned(),
     };
-    told.value("password", place(filled.is_some()));
+    report.value("password", place(filled.is_some()));
     for key in ["repl_user", "repl_password"] {
-        told.value(key, place(replication.is_some()));
+        report.value(key, place(replication.is_some()));
     }
     if options.secret.is_none() && filled.is_none() {
-        told.next.push(format!(
+        report.next.push(format!(
             "put the password into the Secret {name}, and give --secret {name} when you import again: else it is overwritten"
         ));
     }
     if options.secret.is_some() || replication.is_none() {
-        told.ask_for_replication_account(name);
+        report.ask_for_replication_account(name);
     }
     manifest::named_secret(name, &keys, options)
 }

@@ -21,7 +21,7 @@ use super::{
     clusters::{Named, host_and_port, listed},
     manifest::{self, Object},
     pattern,
-    report::{Facts, Report, Told},
+    report::{Report, ReportBuilder, ReportInput},
 };
 use crate::api::mysql_cluster::MYSQL_PORT;
 
@@ -49,17 +49,17 @@ pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Impo
 
 fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Imported, Refused> {
     let file = File::read(text)?;
-    let broken = rules::broken(&file);
-    if !broken.is_empty() {
-        return Err(Refused(broken));
+    let violations = rules::violations(&file);
+    if !violations.is_empty() {
+        return Err(Refused(violations));
     }
-    let mut told = Told::default();
+    let mut report = ReportBuilder::default();
     let port = file.number("DefaultInstancePort").and_then(|port| u16::try_from(port).ok()).unwrap_or(MYSQL_PORT);
-    told.next.extend(bounded(file.warnings.clone()));
-    let listed = listed(&named(&file, clusters, port, &mut told)?, port)?;
+    report.next.extend(bounded(file.warnings.clone()));
+    let listed = listed(&named(&file, clusters, port, &mut report)?, port)?;
     let secret =
         manifest::secret_name_for(clusters.fleet.as_ref().or(listed.keys().next()).map(String::as_str), options);
-    let common = spec::common(&file, &secret, options, &mut told);
+    let common = spec::common(&file, &secret, options, &mut report);
     let len = serde_json::to_vec(&common).map_err(|error| error.to_string())?.len();
     if len.saturating_mul(listed.len()) > MANIFESTS_LEN_MAX {
         let limit = MANIFESTS_LEN_MAX >> 20;
@@ -67,24 +67,24 @@ fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Importe
             format!("the manifests would exceed the limit of {limit} MiB: import fewer clusters at once").into()
         );
     }
-    let options = &Options { automatic: told.grant_automatic(options.automatic), ..options.clone() };
-    let specs = Specs::new(&file, &common, options.automatic, &mut told)?;
+    let options = &Options { automatic: report.grant_automatic(options.automatic), ..options.clone() };
+    let specs = Specs::new(&file, &common, options.automatic, &mut report)?;
     let specs: Vec<_> =
-        listed.iter().map(|(object, listed)| (object.clone(), specs.of(object, listed, &mut told))).collect();
-    let shown = if specs.is_empty() { vec![(String::new(), common)] } else { specs.clone() };
-    let shown: Result<Vec<_>, _> =
-        shown.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?))).collect();
-    let shown = shown.map_err(|error: serde_json::Error| error.to_string())?;
-    next(options, &mut told);
-    file.empty().for_each(|name| told.value(name, "nothing, as it is empty"));
-    let facts = Facts {
+        listed.iter().map(|(object, listed)| (object.clone(), specs.of(object, listed, &mut report))).collect();
+    let spec_values = if specs.is_empty() { vec![(String::new(), common)] } else { specs.clone() };
+    let spec_values: Result<Vec<_>, _> =
+        spec_values.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?))).collect();
+    let spec_values = spec_values.map_err(|error: serde_json::Error| error.to_string())?;
+    next(options, &mut report);
+    file.empty().for_each(|name| report.value(name, "nothing, as it is empty"));
+    let input = ReportInput {
         groups: &settings::all(),
         given: file.given(),
         unknown: &file.unknown,
         different: settings::DIFFERENT,
-        specs: &shown,
+        specs: &spec_values,
     };
-    let report = Report::new(&facts, told);
+    let report = Report::new(&input, report);
     let mut objects: Vec<Object> = account(&file, &secret, options).into_iter().collect();
     match &clusters.fleet {
         _ if specs.is_empty() => objects.clear(),
@@ -95,10 +95,10 @@ fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Importe
 }
 
 /// Returns the clusters that the caller named, or else derives them from `DiscoverySeeds`.
-fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Result<Vec<Named>, String> {
+fn named(file: &File, clusters: &Clusters, port: u16, report: &mut ReportBuilder) -> Result<Vec<Named>, String> {
     let seeds = file.texts("DiscoverySeeds");
     if !clusters.named.is_empty() {
-        told.value("DiscoverySeeds", "not used, as --cluster names the clusters");
+        report.value("DiscoverySeeds", "not used, as --cluster names the clusters");
         return Ok(clusters.named.clone());
     }
     let mut named: BTreeMap<String, Named> = BTreeMap::new();
@@ -118,9 +118,9 @@ fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Result
         let cluster = named.entry(name.clone()).or_insert_with(|| Named { name, servers: Vec::new() });
         cluster.servers.push(seed.to_owned());
     }
-    told.value("DiscoverySeeds", format!("{} clusters of {} seeds", named.len(), seeds.len()));
+    report.value("DiscoverySeeds", format!("{} clusters of {} seeds", named.len(), seeds.len()));
     if seeds.len() > 1 {
-        told.note("DiscoverySeeds", "seeds of the same cluster belong into one: --cluster NAME=HOST:PORT,HOST:PORT");
+        report.note("DiscoverySeeds", "seeds of the same cluster belong into one: --cluster NAME=HOST:PORT,HOST:PORT");
     }
     Ok(named.into_values().collect())
 }
@@ -136,19 +136,19 @@ fn name_of(host: &str, port: &str) -> String {
 /// Builds the Secret with the account that orchestrator uses on the MySQL servers.
 fn account(file: &File, name: &str, options: &Options) -> Option<Object> {
     let user = file.text("MySQLTopologyUser").map_or("REPLACE-WITH-THE-USER-NAME", str::trim);
-    let password = file.text("MySQLTopologyPassword").filter(|_| options.passwords && !asks_environment(file));
+    let password = file.text("MySQLTopologyPassword").filter(|_| options.passwords && !password_is_variable(file));
     let password = password.unwrap_or("REPLACE-WITH-THE-PASSWORD");
     manifest::named_secret(name, &[("username", user.to_owned()), ("password", password.to_owned())], options)
 }
 
 /// Checks whether the password is a `${...}` reference to an environment variable.
-fn asks_environment(file: &File) -> bool {
+fn password_is_variable(file: &File) -> bool {
     file.text("MySQLTopologyPassword").is_some_and(|text| pattern::found(r"\$\{.*\}", text))
 }
 
 /// Adds the next step that every report has, regardless of the file's content.
-fn next(options: &Options, told: &mut Told) {
-    told.next.push(if options.automatic {
+fn next(options: &Options, report: &mut ReportBuilder) {
+    report.next.push(if options.automatic {
         "switch orchestrator's recovery off for a cluster before its manifest is applied: two programs that fail over get in \
          each other's way"
             .to_owned()

@@ -49,7 +49,7 @@ pub struct Report {
 
 /// Report data that is collected during the conversion.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct ReportBuilder {
     values: BTreeMap<&'static str, String>,
     notes: BTreeMap<&'static str, Vec<String>>,
     /// Set of all notes, for detecting duplicates.
@@ -60,7 +60,7 @@ pub(super) struct Told {
     lost: BTreeSet<&'static str>,
 }
 
-impl Told {
+impl ReportBuilder {
     /// Sets the report text of a setting, in place of the value of its spec field.
     pub(super) fn value(&mut self, setting: &'static str, text: impl Into<String>) {
         self.values.insert(setting, text.into());
@@ -103,7 +103,7 @@ impl Told {
 
 /// Input for building a report.
 #[derive(Debug)]
-pub(super) struct Facts<'a> {
+pub(super) struct ReportInput<'a> {
     /// All known settings.
     pub(super) groups: &'a [Group],
     /// Known settings that the file contains.
@@ -117,14 +117,14 @@ pub(super) struct Facts<'a> {
 }
 
 impl Report {
-    pub(super) fn new(facts: &Facts<'_>, mut told: Told) -> Self {
-        let mut report = Self { next: std::mem::take(&mut told.next), ..Self::default() };
-        for group in facts.groups {
-            for (name, _) in group.settings.iter().filter(|(name, _)| facts.given.contains(name)) {
-                let value = told.values.remove(name);
+    pub(super) fn new(input: &ReportInput<'_>, mut builder: ReportBuilder) -> Self {
+        let mut report = Self { next: std::mem::take(&mut builder.next), ..Self::default() };
+        for group in input.groups {
+            for (name, _) in group.settings.iter().filter(|(name, _)| input.given.contains(name)) {
+                let value = builder.values.remove(name);
                 let (lines, text) = match group.becomes {
                     Becomes::Field(path, _) => {
-                        let value = value.unwrap_or_else(|| value_of(facts.specs, path));
+                        let value = value.unwrap_or_else(|| value_of(input.specs, path));
                         (&mut report.taken, format!("spec.{path}: {value}"))
                     }
                     Becomes::Secret(key) => {
@@ -133,12 +133,12 @@ impl Report {
                     Becomes::Place(place) => (&mut report.placed, place.replace('`', "")),
                     Becomes::Nothing(reason) => (&mut report.dropped, reason.replace('`', "")),
                 };
-                let notes = bounded(told.notes.remove(name).unwrap_or_default());
+                let notes = bounded(builder.notes.remove(name).unwrap_or_default());
                 lines.push(Line { name: (*name).to_owned(), text, notes });
             }
         }
-        report.unknown = facts.unknown.iter().map(|name| unknown(facts.groups, name)).collect();
-        let absent = facts.different.iter().filter(|(names, _)| !names.iter().any(|name| facts.given.contains(name)));
+        report.unknown = input.unknown.iter().map(|name| unknown(input.groups, name)).collect();
+        let absent = input.different.iter().filter(|(names, _)| !names.iter().any(|name| input.given.contains(name)));
         let line = |(names, text): &(&[&str], &str)| Line {
             name: names.first().copied().unwrap_or_default().to_owned(),
             text: (*text).to_owned(),
@@ -152,7 +152,7 @@ impl Report {
 fn unknown(groups: &[Group], name: &str) -> Line {
     let text = nearest(groups, name).map_or_else(
         || "no such setting: it had no effect".to_owned(),
-        |meant| format!("no such setting: it had no effect. Is {meant} meant?"),
+        |suggestion| format!("no such setting: it had no effect. Is {suggestion} meant?"),
     );
     Line { name: shortened(name).escape_debug().to_string(), text, notes: Vec::new() }
 }
@@ -162,7 +162,7 @@ fn value_of(specs: &[(String, Value)], path: &str) -> String {
     let pointer = format!("/{}", path.replace('.', "/"));
     let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (name, spec) in specs {
-        values.entry(spec.pointer(&pointer).map_or_else(|| "not set".to_owned(), shown)).or_default().push(name);
+        values.entry(spec.pointer(&pointer).map_or_else(|| "not set".to_owned(), format_value)).or_default().push(name);
     }
     let mut values = Vec::from_iter(values);
     values.sort_by_key(|(_, names)| names.first().copied());
@@ -178,7 +178,7 @@ fn value_of(specs: &[(String, Value)], path: &str) -> String {
 }
 
 /// Formats a value on one line, truncated if it is long.
-fn shown(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(VALUE_LEN_MAX) {

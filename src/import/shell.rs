@@ -42,7 +42,7 @@ const COUNT_LOST: (&str, &str) =
 
 /// Quoting context of the shell at a position in a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Inside {
+enum QuoteContext {
     /// Unquoted text.
     Words,
     /// A command substitution in backticks.
@@ -65,19 +65,22 @@ pub fn with_variables(command: &str) -> Result<String, &'static str> {
     let mut open = Vec::new();
     let (mut changed, mut rest, mut before) = (String::new(), command, ' ');
     while let Some(next) = rest.chars().next() {
-        let inside = open.last().copied().unwrap_or(Inside::Words);
-        if let Some((value, after)) = token(rest).filter(|_| inside != Inside::Comment) {
-            changed.push_str(&quoted(&value, inside));
+        let context = open.last().copied().unwrap_or(QuoteContext::Words);
+        if let Some((value, after)) = token(rest).filter(|_| context != QuoteContext::Comment) {
+            changed.push_str(&quoted(&value, context));
             (rest, before) = (after, '}');
             continue;
         }
-        if matches!(inside, Inside::Words | Inside::Backticks) && rest.starts_with("<<") && !rest.starts_with("<<<") {
+        if matches!(context, QuoteContext::Words | QuoteContext::Backticks)
+            && rest.starts_with("<<")
+            && !rest.starts_with("<<<")
+        {
             // Expansion in a here-document depends on how its delimiter is quoted, so placeholders there are not
             // rewritten.
             let has_tokens = rest.char_indices().any(|(index, _)| rest.get(index..).and_then(token).is_some());
             return if has_tokens { Err("it has a here-document") } else { Ok(changed + rest) };
         }
-        let length = read(rest, before, inside, &mut open).max(next.len_utf8());
+        let length = read(rest, before, context, &mut open).max(next.len_utf8());
         let (same, after) = rest.split_at_checked(length).unwrap_or((rest, ""));
         changed.push_str(same);
         before = same.chars().last().unwrap_or(' ');
@@ -88,34 +91,34 @@ pub fn with_variables(command: &str) -> Result<String, &'static str> {
 
 /// Updates the stack of quoting contexts `open` for the start of `rest`. Returns the length of the escape or opening
 /// delimiter found there, in bytes, or 0 for any other character.
-fn read(rest: &str, before: char, inside: Inside, open: &mut Vec<Inside>) -> usize {
+fn read(rest: &str, before: char, context: QuoteContext, open: &mut Vec<QuoteContext>) -> usize {
     let starts = |text: &str| rest.starts_with(text);
-    let words = matches!(inside, Inside::Words | Inside::Backticks);
-    let enters = match inside {
-        Inside::Single | Inside::Comment => None,
+    let words = matches!(context, QuoteContext::Words | QuoteContext::Backticks);
+    let enters = match context {
+        QuoteContext::Single | QuoteContext::Comment => None,
         _ if starts("\\") => return 1 + rest.chars().nth(1).map_or(0, char::len_utf8),
-        Inside::Escaped => None,
-        Inside::Double if starts("$(") => Some(("$(", Inside::Words)),
-        _ if starts("`") && inside != Inside::Backticks => Some(("`", Inside::Backticks)),
-        _ if words && starts("$'") => Some(("$'", Inside::Escaped)),
-        _ if words && starts("'") => Some(("'", Inside::Single)),
-        _ if words && starts("\"") => Some(("\"", Inside::Double)),
-        _ if words && starts("(") => Some(("(", Inside::Words)),
+        QuoteContext::Escaped => None,
+        QuoteContext::Double if starts("$(") => Some(("$(", QuoteContext::Words)),
+        _ if starts("`") && context != QuoteContext::Backticks => Some(("`", QuoteContext::Backticks)),
+        _ if words && starts("$'") => Some(("$'", QuoteContext::Escaped)),
+        _ if words && starts("'") => Some(("'", QuoteContext::Single)),
+        _ if words && starts("\"") => Some(("\"", QuoteContext::Double)),
+        _ if words && starts("(") => Some(("(", QuoteContext::Words)),
         _ if words && starts("#") && (before.is_whitespace() || matches!(before, ';' | '(' | '&' | '|')) => {
-            Some(("#", Inside::Comment))
+            Some(("#", QuoteContext::Comment))
         }
         _ => None,
     };
-    if let Some((sign, inside)) = enters {
-        open.push(inside);
+    if let Some((sign, context)) = enters {
+        open.push(context);
         return sign.len();
     }
-    let end = match inside {
-        Inside::Words => ")",
-        Inside::Backticks => "`",
-        Inside::Double => "\"",
-        Inside::Single | Inside::Escaped => "'",
-        Inside::Comment => "\n",
+    let end = match context {
+        QuoteContext::Words => ")",
+        QuoteContext::Backticks => "`",
+        QuoteContext::Double => "\"",
+        QuoteContext::Single | QuoteContext::Escaped => "'",
+        QuoteContext::Comment => "\n",
     };
     if starts(end) {
         open.pop();
@@ -135,13 +138,13 @@ fn token(text: &str) -> Option<(String, &str)> {
     Some((format!("${{{variable}}}"), after))
 }
 
-/// Quotes a shell expansion so that it stays within one word in the context `inside`.
-fn quoted(value: &str, inside: Inside) -> String {
-    match inside {
-        Inside::Words | Inside::Backticks | Inside::Comment => format!("\"{value}\""),
-        Inside::Double => value.to_owned(),
-        Inside::Single => format!("'\"{value}\"'"),
-        Inside::Escaped => format!("'\"{value}\"$'"),
+/// Quotes a shell expansion so that it stays within one word in the context `context`.
+fn quoted(value: &str, context: QuoteContext) -> String {
+    match context {
+        QuoteContext::Words | QuoteContext::Backticks | QuoteContext::Comment => format!("\"{value}\""),
+        QuoteContext::Double => value.to_owned(),
+        QuoteContext::Single => format!("'\"{value}\"'"),
+        QuoteContext::Escaped => format!("'\"{value}\"$'"),
     }
 }
 

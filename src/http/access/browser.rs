@@ -51,8 +51,8 @@ pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str
     let foreign = text(FETCHED_BY).is_some_and(|by| !matches!(by, "none" | "same-origin"));
     if !changes {
         // Following a link from another site is allowed. A fetch by another site's page is not.
-        let leads = text(FETCHED_AS) == Some("navigate");
-        return (foreign && !leads).then_some("a page of another site asks for this, and must not");
+        let navigates = text(FETCHED_AS) == Some("navigate");
+        return (foreign && !navigates).then_some("a page of another site asks for this, and must not");
     }
     let browser = headers.contains_key(FETCHED_BY)
         || headers.contains_key(ORIGIN)
@@ -63,7 +63,7 @@ pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str
 
 /// Checks whether the `Host` header, if present, is `localhost` or a loopback address. This prevents DNS rebinding, in
 /// which a site points its own name at 127.0.0.1 so that its requests count as same-origin.
-pub(super) fn asks_this_machine(headers: &HeaderMap) -> bool {
+pub(super) fn host_is_loopback(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(HOST) else { return true };
     let host = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok());
     host.is_some_and(|host| {
@@ -73,15 +73,15 @@ pub(super) fn asks_this_machine(headers: &HeaderMap) -> bool {
 }
 
 /// Adds the browser security headers to a response.
-pub(super) fn harden(mut answer: Response) -> Response {
-    let headers = answer.headers_mut();
+pub(super) fn harden(mut response: Response) -> Response {
+    let headers = response.headers_mut();
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
     // Static files set their own cache policy. Other responses are not cached, so that the next user of the browser
     // cannot see them.
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
-    answer
+    response
 }
 
 #[cfg(test)]
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn only_localhost_and_loopback_addresses_are_accepted_as_host() {
         for host in ["localhost", "LOCALHOST:3000", "127.0.0.1:3000", "127.8.9.1", "[::1]:3000"] {
-            assert!(asks_this_machine(&headers(&[("host", host)])), "{host}");
+            assert!(host_is_loopback(&headers(&[("host", host)])), "{host}");
         }
         for host in ["elsewhere.example:3000", "127.0.0.1.elsewhere.example", "10.0.0.1:3000", "", "a b"] {
-            assert!(!asks_this_machine(&headers(&[("host", host)])), "{host}");
+            assert!(!host_is_loopback(&headers(&[("host", host)])), "{host}");
         }
     }
 }

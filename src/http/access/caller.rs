@@ -30,9 +30,9 @@ tokio::task_local! {
     static CALLER: Caller;
 }
 
-/// Runs the future `answer` with `caller` as the current caller.
-pub(super) async fn answering<T>(caller: Caller, answer: impl Future<Output = T>) -> T {
-    CALLER.scope(caller, answer).await
+/// Runs the future `response` with `caller` as the current caller.
+pub(super) async fn scope<T>(caller: Caller, response: impl Future<Output = T>) -> T {
+    CALLER.scope(caller, response).await
 }
 
 /// Returns the caller of the current request, or `None` if this task is not handling an HTTP request.

@@ -6,7 +6,7 @@ use secrecy::SecretString;
 
 /// Credentials from the `Authorization` header.
 #[derive(Debug)]
-pub(super) enum Given {
+pub(super) enum Credentials {
     /// The header is missing or malformed, or uses an unsupported scheme.
     Nothing,
     /// User name and password of the `Basic` scheme.
@@ -15,10 +15,10 @@ pub(super) enum Given {
     Token(SecretString),
 }
 
-impl Given {
+impl Credentials {
     pub(super) fn with(headers: &HeaderMap) -> Self {
-        let said = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-        match said {
+        let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
+        match header {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Self::Token(token.trim().into()),
             Some((scheme, pair)) if scheme.eq_ignore_ascii_case("basic") => Self::pair(pair).unwrap_or(Self::Nothing),
             _ => Self::Nothing,

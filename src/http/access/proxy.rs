@@ -55,7 +55,7 @@ impl Proxies {
 
     /// Reads the user and groups from the proxy's headers. Returns `None` if the user is missing or either header
     /// occurs twice. A duplicate means that the proxy passed on a header that the client supplied.
-    pub(super) fn told(&self, headers: &HeaderMap) -> Option<(String, Vec<String>)> {
+    pub(super) fn identity(&self, headers: &HeaderMap) -> Option<(String, Vec<String>)> {
         let mut users = headers.get_all(&self.user).iter();
         let (user, None) = (users.next()?.to_str().ok()?, users.next()) else { return None };
         let mut groups = headers.get_all(&self.groups).iter();
@@ -79,17 +79,17 @@ mod tests {
             user: HeaderName::from_static("x-forwarded-user"),
             groups: HeaderName::from_static("x-forwarded-groups"),
         };
-        let told = |lines: &[(&'static str, &'static str)]| {
+        let identity = |lines: &[(&'static str, &'static str)]| {
             let mut headers = HeaderMap::new();
             for (name, value) in lines {
                 headers.append(*name, HeaderValue::from_static(value));
             }
-            proxies.told(&headers)
+            proxies.identity(&headers)
         };
         let (ann, dba) = (("x-forwarded-user", "ann"), ("x-forwarded-groups", "dba"));
-        assert_eq!(told(&[ann, dba]), Some(("ann".to_owned(), vec!["dba".to_owned()])));
-        assert_eq!(told(&[ann]), Some(("ann".to_owned(), Vec::new())));
-        assert_eq!((told(&[ann, ann]), told(&[ann, dba, dba])), (None, None));
+        assert_eq!(identity(&[ann, dba]), Some(("ann".to_owned(), vec!["dba".to_owned()])));
+        assert_eq!(identity(&[ann]), Some(("ann".to_owned(), Vec::new())));
+        assert_eq!((identity(&[ann, ann]), identity(&[ann, dba, dba])), (None, None));
     }
 
     #[test]

@@ -20,29 +20,31 @@ const PASSWORD: HeaderValue = HeaderValue::from_static(r#"Basic realm="Baton", c
 #[derive(Debug)]
 pub(super) enum Refusal {
     /// The credentials are missing or wrong (401). Other credentials might succeed.
-    Unknown(&'static str),
+    Unauthenticated(&'static str),
     /// There were too many failed logins (429). Holds the time until the client may retry.
-    Wait(Duration),
+    RateLimited(Duration),
     /// The request is not permitted (403).
     Forbidden(String),
     /// The request cannot be checked or handled at the moment (503).
-    Busy(&'static str),
+    Unavailable(&'static str),
 }
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let (status, header, message) = match self {
-            Self::Unknown(why) => (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, PASSWORD)), why.to_owned()),
-            Self::Wait(left) => {
+            Self::Unauthenticated(why) => {
+                (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, PASSWORD)), why.to_owned())
+            }
+            Self::RateLimited(left) => {
                 let seconds = left.as_secs() + 1;
                 let message = format!("too many wrong attempts, hint: try again in {seconds} s");
                 (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, seconds.into())), message)
             }
             Self::Forbidden(why) => (StatusCode::FORBIDDEN, None, why),
-            Self::Busy(why) => (StatusCode::SERVICE_UNAVAILABLE, None, why.to_owned()),
+            Self::Unavailable(why) => (StatusCode::SERVICE_UNAVAILABLE, None, why.to_owned()),
         };
-        let mut answer = orchestrator::refused(status, message);
-        answer.headers_mut().extend(header);
-        answer
+        let mut response = orchestrator::refused(status, message);
+        response.headers_mut().extend(header);
+        response
     }
 }

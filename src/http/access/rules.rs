@@ -80,7 +80,7 @@ const READING: &[&str] = &[
 const PAGES: [&str; 3] = ["/", "/api", "/web"];
 
 /// Checks whether a request may change something and therefore needs write permission.
-pub(in crate::http) fn changes(method: &Method, path: &str) -> bool {
+pub(in crate::http) fn is_write(method: &Method, path: &str) -> bool {
     let path = paths::canonical_path(path);
     match path.strip_prefix(paths::PREFIX) {
         Some(call) => !READING.contains(&call.split('/').next().unwrap_or_default()),
@@ -103,7 +103,7 @@ mod tests {
             "/",
             "/web/clusters",
         ] {
-            assert!(!changes(&Method::GET, path) && !changes(&Method::HEAD, path), "{path}");
+            assert!(!is_write(&Method::GET, path) && !is_write(&Method::HEAD, path), "{path}");
         }
         for path in [
             "/api/stop-slave/db-1/3306",
@@ -115,8 +115,8 @@ mod tests {
             "/webhook",
             "/debug",
         ] {
-            assert!(changes(&Method::GET, path) && changes(&Method::HEAD, path), "{path}");
+            assert!(is_write(&Method::GET, path) && is_write(&Method::HEAD, path), "{path}");
         }
-        assert!(changes(&Method::POST, "/web/clusters"));
+        assert!(is_write(&Method::POST, "/web/clusters"));
     }
 }

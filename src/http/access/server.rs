@@ -36,9 +36,9 @@ const CONNECTIONS: usize = 256;
 /// there, so any connection can be closed to make room for a new one.
 const OPEN_CONNECTIONS: usize = 1024;
 /// Maximum size of the request line and headers, in bytes.
-const HEAD: usize = 16 * 1024;
+const HEADER_LEN_MAX: usize = 16 * 1024;
 /// Timeout for the TLS handshake, and separately for reading the headers of each request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying after accepting a connection failed.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -143,7 +143,7 @@ impl Server {
                 Some(certificates) => Some(certificates.acceptor().await),
                 None => None,
             };
-            let client = converse(stream, address, slot.login.clone(), acceptor, router.clone(), stop.clone());
+            let client = serve_client(stream, address, slot.login.clone(), acceptor, router.clone(), stop.clone());
             clients.spawn(async move {
                 tokio::select! {
                     () = Box::pin(client) => {}
@@ -168,7 +168,7 @@ async fn accept(listener: &TcpListener, connections: &mut Connections) -> io::Re
     Ok((stream, address, connections.admit(address.ip()).await))
 }
 
-async fn converse(
+async fn serve_client(
     stream: TcpStream,
     address: SocketAddr,
     login: Login,
@@ -177,34 +177,34 @@ async fn converse(
     stop: CancellationToken,
 ) {
     let Some(acceptor) = acceptor else {
-        return answer(stream, Peer::new(address, None), login, router, stop).await;
+        return serve_connection(stream, Peer::new(address, None), login, router, stop).await;
     };
     let accepted = tokio::select! {
-        accepted = timeout(PATIENCE, acceptor.accept(stream)) => accepted,
+        accepted = timeout(READ_TIMEOUT, acceptor.accept(stream)) => accepted,
         () = stop.cancelled() => return,
     };
     let Ok(Ok(stream)) = accepted else { return };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(tls::common_name);
-    answer(stream, Peer::new(address, certificate), login, router, stop).await;
+    serve_connection(stream, Peer::new(address, certificate), login, router, stop).await;
 }
 
 /// Serves one connection until the client closes it or `stop` is canceled.
-async fn answer(
+async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: Peer,
     login: Login,
     router: Router,
     stop: CancellationToken,
 ) {
-    let tell = move |mut request: Request<_>| {
+    let add_peer = move |mut request: Request<_>| {
         request.extensions_mut().insert(peer.clone());
         request.extensions_mut().insert(login.clone());
         request
     };
-    let service = TowerToHyperService::new(MapRequestLayer::new(tell).layer(router));
+    let service = TowerToHyperService::new(MapRequestLayer::new(add_peer).layer(router));
     // Use HTTP/1 only. Detecting the HTTP version would wait for the client's first bytes without a timeout.
     let mut server = Builder::new(TokioExecutor::new()).http1_only();
-    server.http1().timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD);
+    server.http1().timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(HEADER_LEN_MAX);
     let mut connection = pin!(server.serve_connection(TokioIo::new(stream), service));
     // Connection errors, such as a client that disconnects during a request, are not worth logging.
     tokio::select! {
@@ -265,22 +265,22 @@ mod tests {
         let name = address.ip().into();
         let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         stream.write_all(b"GET /api/clusters HTTP/1.1\r\nHost: baton\r\nConnection: close\r\n\r\n").await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok(answer.lines().next().unwrap_or_default().to_owned())
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        Ok(response.lines().next().unwrap_or_default().to_owned())
     }
 
     #[tokio::test]
     async fn dual_stack_listener_reports_ipv4_clients_as_ipv4() {
         let server = Server::bind("[::]:0".parse().unwrap(), None).await.unwrap();
         let port = server.address().unwrap().port();
-        let told = |Extension(peer): Extension<Peer>| async move { peer.address.ip().to_string() };
-        tokio::spawn(server.open(Router::new().fallback(told), CancellationToken::new()));
+        let handler = |Extension(peer): Extension<Peer>| async move { peer.address.ip().to_string() };
+        tokio::spawn(server.open(Router::new().fallback(handler), CancellationToken::new()));
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
         stream.write_all(b"GET / HTTP/1.1\r\nHost: baton\r\nConnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.ends_with("\r\n\r\n127.0.0.1"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.ends_with("\r\n\r\n127.0.0.1"), "{response}");
     }
 
     #[tokio::test]
@@ -349,7 +349,7 @@ mod tests {
         let idle = TcpStream::connect(address).await.unwrap();
         stop.cancel();
         drop(idle);
-        timeout(PATIENCE, served).await.expect("it ends").unwrap();
+        timeout(READ_TIMEOUT, served).await.expect("it ends").unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -359,7 +359,7 @@ mod tests {
         let files = Files { folder: folder.path().to_owned(), client_ca: None };
         let mut certificates = Certificates::read(files.clone()).await.unwrap();
         let mut accepts = async || {
-            tokio::time::advance(PATIENCE).await;
+            tokio::time::advance(READ_TIMEOUT).await;
             Arc::clone(certificates.acceptor().await.config())
         };
         let first = accepts().await;

@@ -18,7 +18,7 @@ use crate::{
     api::{MysqlSwitchover, MysqlSwitchoverSpec},
     core::id::ClusterKey,
     http::{
-        orchestrator::{self, Asked, Clusters, acts::Wish, meta::Node, tests::Known},
+        orchestrator::{self, Asked, Clusters, acts::Wish, meta::Node, tests::FakeBackend},
         page,
     },
     testing::folder::Folder,
@@ -52,7 +52,7 @@ fn shop() -> page::Cluster {
     }
 }
 
-impl page::Source for Known {
+impl page::Source for FakeBackend {
     fn all(&self) -> BoxFuture<'_, Vec<page::Cluster>> {
         async { vec![shop()] }.boxed()
     }
@@ -69,8 +69,8 @@ impl page::Source for Known {
         async { Err("nobody checks it".to_owned()) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        Clusters::ask(self, key, wish)
+    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+        Clusters::ask(self, key, request)
     }
 
     fn change(&self, key: &ClusterKey, _: page::Change) -> BoxFuture<'_, Result<(), String>> {
@@ -80,17 +80,17 @@ impl page::Source for Known {
 
 /// The web page and API of the cluster `shop` behind the access check. The user `root` and the group `dba` have write
 /// permission.
-struct House {
-    known: Arc<Known>,
+struct TestApi {
+    backend: Arc<FakeBackend>,
     router: Router,
 }
 
-impl House {
+impl TestApi {
     fn new(method: Method) -> Self {
         let power = Power { users: vec!["root".to_owned()], groups: vec!["dba".to_owned()] };
-        let (known, access) = (Known::shop(), Access::new(method, power, Arc::new(Names)).unwrap());
-        let pages = page::router(known.clone(), CancellationToken::new());
-        Self { router: access.guard(pages.fallback_service(orchestrator::router(known.clone()))), known }
+        let (backend, access) = (FakeBackend::shop(), Access::new(method, power, Arc::new(Names)).unwrap());
+        let pages = page::router(backend.clone(), CancellationToken::new());
+        Self { router: access.guard(pages.fallback_service(orchestrator::router(backend.clone()))), backend }
     }
 
     /// Sends a GET from 10.0.0.1. `certificate` is the common name of the client certificate.
@@ -120,30 +120,30 @@ const TAKEOVER: &str = "/api/force-master-failover/shop";
 
 #[tokio::test]
 async fn api_routes_require_authentication_and_readers_cannot_write() {
-    let house = House::new(Method::Certificate);
-    let paths: BTreeSet<_> = Known::paths().into_iter().map(|(_, asked)| asked).collect();
+    let api = TestApi::new(Method::Certificate);
+    let paths: BTreeSet<_> = FakeBackend::paths().into_iter().map(|(_, asked)| asked).collect();
     assert!(paths.len() > 80 && paths.contains(&format!("{TAKEOVER}?")), "the routes were not found: {paths:?}");
     let mut changing = 0;
     for path in &paths {
-        let ask = async |user| (house.ask(path, user, &[]).await.status().as_u16(), house.known.wishes().len());
+        let ask = async |user| (api.ask(path, user, &[]).await.status().as_u16(), api.backend.requests().len());
         assert_eq!(ask(None).await, (403, 0), "{path}: anybody");
-        let (reader, wishes) = ask(Some("ann")).await;
-        assert_eq!(wishes, 0, "{path}: a reader changed something");
-        let (power, wishes) = ask(Some("root")).await;
+        let (reader, requests) = ask(Some("ann")).await;
+        assert_eq!(requests, 0, "{path}: a reader changed something");
+        let (power, requests) = ask(Some("root")).await;
         assert_ne!(power, 403, "{path}");
-        assert!(wishes == 0 || reader == 403, "{path} changes something and is among what reads");
-        changing += wishes;
+        assert!(requests == 0 || reader == 403, "{path} changes something and is among what reads");
+        changing += requests;
     }
     assert!(changing > 30, "{changing}");
     for path in ["/", "/api", "/api/no-such-call", "/web/clusters", "/healthz"] {
-        assert_eq!(house.ask(path, None, &[]).await.status(), 403, "{path}: no route, and no way past the door");
+        assert_eq!(api.ask(path, None, &[]).await.status(), 403, "{path}: no route, and no way past the door");
     }
 }
 
 /// Returns the paths of the web page's routes, with each parameter replaced by an existing value. An axum router
 /// exposes its paths only in its `Debug` output.
 fn pages() -> BTreeSet<String> {
-    let router = format!("{:?}", page::router(Known::shop(), CancellationToken::new()));
+    let router = format!("{:?}", page::router(FakeBackend::shop(), CancellationToken::new()));
     let paths = router.split('"').filter(|text| text.starts_with('/') && !text.contains("__private__"));
     let fill = |path: &str| path.replace("{namespace}", "prod").replace("{name}", "shop").replace("{*page}", "history");
     paths.map(fill).collect()
@@ -151,28 +151,28 @@ fn pages() -> BTreeSet<String> {
 
 #[tokio::test]
 async fn page_routes_require_authentication_and_readers_cannot_write() {
-    let house = House::new(Method::Certificate);
+    let api = TestApi::new(Method::Certificate);
     let (paths, forced) = (pages(), json!({ "act": "failover", "reason": "fire ".repeat(60) }).to_string());
     let act = "/web/clusters/prod/shop/do";
     assert!(paths.len() > 8 && paths.contains(act), "the routes were not found: {paths:?}");
-    let mut wishes = Vec::new();
+    let mut requests = Vec::new();
     for path in &paths {
         let ask = async |method: &str, user: Option<&str>| {
             let request = Request::builder().method(method).uri(path).header("content-type", "application/json");
-            house.send(request.body(Body::from(forced.clone())).unwrap(), user).await.status().as_u16()
+            api.send(request.body(Body::from(forced.clone())).unwrap(), user).await.status().as_u16()
         };
         for (method, reads) in [("GET", true), ("POST", false)] {
             assert_eq!(ask(method, None).await, 403, "{method} {path}: anybody");
             assert_eq!(ask(method, Some("ann")).await != 403, reads, "{method} {path}: a reader");
         }
-        assert_eq!(house.known.wishes().len(), 0, "{path}: a reader changed something");
+        assert_eq!(api.backend.requests().len(), 0, "{path}: a reader changed something");
         assert_ne!(ask("POST", Some("root")).await, 403, "{path}");
-        wishes.extend(house.known.wishes());
+        requests.extend(api.backend.requests());
     }
-    let [wish] = &wishes[..] else { panic!("{wishes:?}") };
-    let (_, reason) = wish.split_once("reason: Some(\"").unwrap();
+    let [request] = &requests[..] else { panic!("{requests:?}") };
+    let (_, reason) = request.split_once("reason: Some(\"").unwrap();
     let reason = reason.split('"').next().unwrap();
-    assert!(reason.starts_with("fire ") && reason.ends_with(" (root at 10.0.0.1 on the web page)"), "{wish}");
+    assert!(reason.starts_with("fire ") && reason.ends_with(" (root at 10.0.0.1 on the web page)"), "{request}");
     assert_eq!(reason.len(), 256, "as long as the resource has room for");
 }
 
@@ -182,64 +182,64 @@ async fn basic_auth_checks_passwords_without_revealing_user_names() {
     let file = folder.path().join("users");
     let hash = bcrypt::hash("secret", 4).unwrap();
     fs::write(&file, format!("root:{hash}\nann:{hash}\n")).unwrap();
-    let house = House::new(Method::Basic(file));
-    let mut told = BTreeSet::new();
+    let api = TestApi::new(Method::Basic(file));
+    let mut bodies = BTreeSet::new();
     for wrong in [password("ann", "guess"), password("nobody", "secret"), password("nobody", "")] {
-        let answer = house.ask("/api/clusters", None, &[("authorization", &wrong)]).await;
-        assert_eq!(answer.status(), 401);
-        assert!(answer.headers()["www-authenticate"].to_str().unwrap().starts_with("Basic "));
-        told.insert(to_bytes(answer.into_body(), 1 << 20).await.unwrap());
+        let response = api.ask("/api/clusters", None, &[("authorization", &wrong)]).await;
+        assert_eq!(response.status(), 401);
+        assert!(response.headers()["www-authenticate"].to_str().unwrap().starts_with("Basic "));
+        bodies.insert(to_bytes(response.into_body(), 1 << 20).await.unwrap());
     }
-    assert_eq!(told.len(), 1, "{told:?}");
-    let told: Value = serde_json::from_slice(told.first().unwrap()).unwrap();
-    assert_eq!(told["Code"], "ERROR", "orchestrator's client shows the message of nothing else");
+    assert_eq!(bodies.len(), 1, "{bodies:?}");
+    let body: Value = serde_json::from_slice(bodies.first().unwrap()).unwrap();
+    assert_eq!(body["Code"], "ERROR", "orchestrator's client shows the message of nothing else");
 
-    for unsaid in ["", "Basic", "Basic ?", "Basic bm9ib2R5", "Bearer root", "Digest x"] {
-        assert_eq!(house.status("/api/clusters", &[("authorization", unsaid)]).await, 401, "{unsaid}");
+    for malformed in ["", "Basic", "Basic ?", "Basic bm9ib2R5", "Bearer root", "Digest x"] {
+        assert_eq!(api.status("/api/clusters", &[("authorization", malformed)]).await, 401, "{malformed}");
     }
     for (name, reads, changes) in [("ann", 200, 403), ("root", 200, 200)] {
-        let said = password(name, "secret");
-        let headers = [("authorization", &*said)];
-        assert_eq!(house.status("/api/clusters", &headers).await, reads, "{name}");
-        assert_eq!(house.status(TAKEOVER, &headers).await, changes, "{name}");
+        let header = password(name, "secret");
+        let headers = [("authorization", &*header)];
+        assert_eq!(api.status("/api/clusters", &headers).await, reads, "{name}");
+        assert_eq!(api.status(TAKEOVER, &headers).await, changes, "{name}");
     }
-    let wishes = house.known.wishes();
+    let requests = api.backend.requests();
     let by = "asked for by root at 10.0.0.1 through the orchestrator API\"";
-    assert!(wishes.len() == 1 && wishes[0].contains(by), "{wishes:?}");
+    assert!(requests.len() == 1 && requests[0].contains(by), "{requests:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn tokens_grant_their_holders_permissions_and_invalid_ones_are_rate_limited() {
-    let house = House::new(Method::Token);
+    let api = TestApi::new(Method::Token);
     for (token, reads, changes) in [("root", 200, 200), ("ann", 200, 403), ("guest", 403, 403)] {
-        for said in [format!("Bearer {token}"), password("whoever", token)] {
-            let headers = [("authorization", &*said)];
-            assert_eq!(house.status("/api/clusters", &headers).await, reads, "{token}");
-            assert_eq!(house.status(TAKEOVER, &headers).await, changes, "{token}");
+        for header in [format!("Bearer {token}"), password("whoever", token)] {
+            let headers = [("authorization", &*header)];
+            assert_eq!(api.status("/api/clusters", &headers).await, reads, "{token}");
+            assert_eq!(api.status(TAKEOVER, &headers).await, changes, "{token}");
         }
     }
-    assert_eq!(house.status("/api/clusters", &[]).await, 401);
+    assert_eq!(api.status("/api/clusters", &[]).await, 401);
     let wrong = [("authorization", "Bearer expired")];
     for _ in 0..failures::FAILURES {
-        assert_eq!(house.status("/api/clusters", &wrong).await, 401);
+        assert_eq!(api.status("/api/clusters", &wrong).await, 401);
     }
-    let answer = house.ask("/api/clusters", None, &wrong).await;
-    assert_eq!(answer.status(), 429);
-    assert!(answer.headers()["retry-after"].to_str().unwrap().parse::<u64>().unwrap() <= 60);
-    assert_eq!(house.status("/api/clusters", &[("authorization", "Bearer ann")]).await, 200, "others do not");
+    let response = api.ask("/api/clusters", None, &wrong).await;
+    assert_eq!(response.status(), 429);
+    assert!(response.headers()["retry-after"].to_str().unwrap().parse::<u64>().unwrap() <= 60);
+    assert_eq!(api.status("/api/clusters", &[("authorization", "Bearer ann")]).await, 200, "others do not");
     tokio::time::advance(failures::PERIOD).await;
-    assert_eq!(house.status("/api/clusters", &wrong).await, 401);
+    assert_eq!(api.status("/api/clusters", &wrong).await, 401);
 }
 
 /// Uses tokens because their verification works with a paused clock. Password attempts are queued in the same way.
 #[tokio::test(start_paused = true)]
 async fn concurrent_guessing_does_not_block_other_addresses() {
-    let house = House::new(Method::Token);
+    let api = TestApi::new(Method::Token);
     let ask = |token: &str, from: &str| {
         let request = Request::builder().uri("/api/clusters").header("authorization", format!("Bearer {token}"));
         let mut request = request.body(Body::empty()).unwrap();
         request.extensions_mut().insert(Peer::new(from.parse().unwrap(), None));
-        house.router.clone().oneshot(request)
+        api.router.clone().oneshot(request)
     };
     for number in 0..200 {
         tokio::spawn(ask(&format!("guess-{number}"), "10.0.0.1:4000"));
@@ -253,7 +253,7 @@ async fn concurrent_guessing_does_not_block_other_addresses() {
 async fn user_header_is_accepted_only_from_a_trusted_proxy() {
     let proxies = |from: &str| {
         let (user, groups) = (HeaderName::from_static("x-user"), HeaderName::from_static("x-groups"));
-        House::new(Method::Proxy(Proxies { from: vec![from.parse().unwrap()], user, groups }))
+        TestApi::new(Method::Proxy(Proxies { from: vec![from.parse().unwrap()], user, groups }))
     };
     let (near, far) = (proxies("10.0.0.0/24"), proxies("10.0.1.0/24"));
     let (root, dba) = (("x-user", "root"), ("x-groups", "people, dba"));
@@ -277,7 +277,7 @@ async fn user_header_is_accepted_only_from_a_trusted_proxy() {
 /// loopback address.
 #[tokio::test]
 async fn cross_site_requests_to_the_loopback_api_are_refused() {
-    let house = House::new(Method::None);
+    let api = TestApi::new(Method::None);
     let (host, own) = (("host", "localhost:3000"), ("x-baton", "page"));
     let (site, browser) = (|by| ("sec-fetch-site", by), ("user-agent", "Mozilla/5.0"));
     for (headers, changes) in [
@@ -289,10 +289,10 @@ async fn cross_site_requests_to_the_loopback_api_are_refused() {
         (&[host, browser], 403),
         (&[("host", "elsewhere.example:3000"), own], 403),
     ] {
-        assert_eq!(house.status(TAKEOVER, headers).await, changes, "{headers:?}");
-        assert_eq!(house.known.wishes().len(), usize::from(changes == 200), "{headers:?}");
+        assert_eq!(api.status(TAKEOVER, headers).await, changes, "{headers:?}");
+        assert_eq!(api.backend.requests().len(), usize::from(changes == 200), "{headers:?}");
     }
-    let wanted = house.ask("/api/clusters", None, &[("host", "elsewhere.example")]).await;
+    let wanted = api.ask("/api/clusters", None, &[("host", "elsewhere.example")]).await;
     assert_eq!(wanted.status(), 403, "nor read it");
     let policy = wanted.headers()["content-security-policy"].to_str().unwrap();
     assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
@@ -300,19 +300,19 @@ async fn cross_site_requests_to_the_loopback_api_are_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn write_request_completes_after_the_client_disconnects() {
-    let (told, mut ended) = tokio::sync::mpsc::channel(1);
+    let (sender, mut ended) = tokio::sync::mpsc::channel(1);
     let slow = move || {
-        let told = told.clone();
+        let sender = sender.clone();
         async move {
             tokio::time::sleep(Duration::from_secs(1)).await;
-            told.send(caller::current().unwrap().to_string()).await.unwrap();
+            sender.send(caller::current().unwrap().to_string()).await.unwrap();
         }
     };
     let power = Power { users: vec!["root".to_owned()], groups: Vec::new() };
     let access = Access::new(Method::Certificate, power, Arc::new(Names)).unwrap();
-    let house = House { known: Known::shop(), router: access.guard(Router::new().fallback(slow)) };
+    let api = TestApi { backend: FakeBackend::shop(), router: access.guard(Router::new().fallback(slow)) };
     for (path, by) in [(TAKEOVER, Some("root at 10.0.0.1".to_owned())), ("/api/clusters", None)] {
-        let left = timeout(Duration::from_millis(10), house.ask(path, Some("root"), &[])).await;
+        let left = timeout(Duration::from_millis(10), api.ask(path, Some("root"), &[])).await;
         assert!(left.is_err(), "{path} was answered at once");
         assert_eq!(timeout(Duration::from_secs(5), ended.recv()).await.ok().flatten(), by, "{path}");
     }
@@ -320,8 +320,8 @@ async fn write_request_completes_after_the_client_disconnects() {
 
 #[tokio::test]
 async fn request_without_a_peer_address_is_refused() {
-    let house = House::new(Method::None);
-    let answer =
-        house.router.oneshot(Request::builder().uri("/api/clusters").body(Body::empty()).unwrap()).await.unwrap();
-    assert_eq!(answer.status(), 503);
+    let api = TestApi::new(Method::None);
+    let response =
+        api.router.oneshot(Request::builder().uri("/api/clusters").body(Body::empty()).unwrap()).await.unwrap();
+    assert_eq!(response.status(), 503);
 }

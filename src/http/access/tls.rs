@@ -18,7 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use x509_cert::{Certificate, der::Decode};
 
 /// Minimum time between two reads of the certificate files.
-const FRESH: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Locations of the certificate files.
 #[derive(Debug, Clone)]
@@ -57,24 +57,24 @@ fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
 fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
     let [chain, key, client_ca @ ..] = texts else { return Err("no certificate for the API".to_owned()) };
     let provider = Arc::new(ring::default_provider());
-    let words = |error: &dyn std::fmt::Display| format!("cannot use the certificate of the API: {error}");
+    let describe = |error: &dyn std::fmt::Display| format!("cannot use the certificate of the API: {error}");
     let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
-    let config = config.map_err(|error| words(&error))?;
+    let config = config.map_err(|error| describe(&error))?;
     let config = match client_ca.first() {
         Some(client_ca) => {
             let mut roots = RootCertStore::empty();
             for root in certificates(client_ca)? {
-                roots.add(root).map_err(|error| words(&error))?;
+                roots.add(root).map_err(|error| describe(&error))?;
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
             // A client without a certificate may still authenticate with a password or token.
-            let verifier = verifier.allow_unauthenticated().build().map_err(|error| words(&error))?;
+            let verifier = verifier.allow_unauthenticated().build().map_err(|error| describe(&error))?;
             config.with_client_cert_verifier(verifier)
         }
         None => config.with_no_client_auth(),
     };
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| "no private key in tls.key of the API".to_owned())?;
-    let config = config.with_single_cert(certificates(chain)?, key).map_err(|error| words(&error))?;
+    let config = config.with_single_cert(certificates(chain)?, key).map_err(|error| describe(&error))?;
     Ok(Arc::new(config).into())
 }
 
@@ -88,7 +88,7 @@ impl Certificates {
     /// Returns the current TLS acceptor, reloading the files if a reload is due. If the new files are unusable, the
     /// previous certificates stay in use.
     pub(super) async fn acceptor(&mut self) -> TlsAcceptor {
-        if self.read.elapsed() >= FRESH {
+        if self.read.elapsed() >= RELOAD_INTERVAL {
             self.read = Instant::now();
             match texts(&self.files).await {
                 Ok(texts) if texts == self.texts => {}

@@ -19,11 +19,11 @@ use tokio::{
 use super::failures::PAUSE;
 
 /// Lifetime of a cached token review.
-const VALID: Duration = Duration::from_secs(10);
+const CACHE_TTL: Duration = Duration::from_secs(10);
 /// Maximum number of cached token reviews. The oldest is evicted first.
-const ANSWERS: usize = 1024;
+const CACHE_SIZE: usize = 1024;
 /// Maximum number of concurrent token reviews.
-const TURNS: usize = 4;
+const CONCURRENT_REVIEWS: usize = 4;
 
 /// The user that a token belongs to, and that user's permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,8 +46,8 @@ pub trait Reviews: Send + Sync + 'static {
 /// Token reviewer with a cache that is keyed by token digest.
 pub(super) struct Tokens {
     reviews: Arc<dyn Reviews>,
-    known: Mutex<BTreeMap<String, (Holder, Instant)>>,
-    turns: Arc<Semaphore>,
+    cache: Mutex<BTreeMap<String, (Holder, Instant)>>,
+    permits: Arc<Semaphore>,
 }
 
 /// Returns the SHA-256 digest that is stored in place of a token.
@@ -57,51 +57,55 @@ pub(super) fn digest(token: &SecretString) -> String {
 
 impl Tokens {
     pub(super) fn new(reviews: Arc<dyn Reviews>) -> Self {
-        Self { reviews, known: Mutex::default(), turns: Arc::new(Semaphore::new(TURNS)) }
+        Self { reviews, cache: Mutex::default(), permits: Arc::new(Semaphore::new(CONCURRENT_REVIEWS)) }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, (Holder, Instant)>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, BTreeMap<String, (Holder, Instant)>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the holder of `token` from the cache, unless the entry has expired.
-    pub(super) fn remembers(&self, token: &SecretString) -> Option<Holder> {
-        let known = self.known();
-        let (holder, since) = known.get(&digest(token))?;
-        (since.elapsed() < VALID).then(|| holder.clone())
+    pub(super) fn cached(&self, token: &SecretString) -> Option<Holder> {
+        let cache = self.cache();
+        let (holder, since) = cache.get(&digest(token))?;
+        (since.elapsed() < CACHE_TTL).then(|| holder.clone())
     }
 
     /// Waits for a permit to send a token review to the API server.
-    pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.turns).acquire_owned().await.ok()
+    pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.permits).acquire_owned().await.ok()
     }
 
-    /// Reviews `token` and returns its holder, or `None` if the token is invalid. The permit `turn` is held until the
+    /// Reviews `token` and returns its holder, or `None` if the token is invalid. The permit `permit` is held until the
     /// review ends, even if the client disconnects earlier.
-    pub(super) async fn ask(&self, token: &SecretString, turn: OwnedSemaphorePermit) -> Result<Option<Holder>, String> {
+    pub(super) async fn review(
+        &self,
+        token: &SecretString,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<Option<Holder>, String> {
         // A browser sends many requests at once, so an earlier one may have cached the token while this one waited for
         // its permit.
-        if let Some(holder) = self.remembers(token) {
+        if let Some(holder) = self.cached(token) {
             return Ok(Some(holder));
         }
-        let (reviews, asked) = (Arc::clone(&self.reviews), token.clone());
+        let (reviews, owned) = (Arc::clone(&self.reviews), token.clone());
         let review = async move {
-            let holder = reviews.review(&asked).await;
+            let holder = reviews.review(&owned).await;
             if !matches!(holder, Ok(Some(_))) {
                 sleep(PAUSE).await;
             }
-            drop(turn);
+            drop(permit);
             holder
         };
         let holder = tokio::spawn(review).await.map_err(|error| error.to_string())??;
         if let Some(holder) = &holder {
-            let mut known = self.known();
-            known.retain(|_, (_, since)| since.elapsed() < VALID);
-            if known.len() >= ANSWERS {
-                let oldest = known.iter().min_by_key(|(_, (_, since))| *since).map(|(digest, _)| digest.clone());
-                oldest.and_then(|oldest| known.remove(&oldest));
+            let mut cache = self.cache();
+            cache.retain(|_, (_, since)| since.elapsed() < CACHE_TTL);
+            if cache.len() >= CACHE_SIZE {
+                let oldest = cache.iter().min_by_key(|(_, (_, since))| *since).map(|(digest, _)| digest.clone());
+                oldest.and_then(|oldest| cache.remove(&oldest));
             }
-            known.insert(digest(token), (holder.clone(), Instant::now()));
+            cache.insert(digest(token), (holder.clone(), Instant::now()));
         }
         Ok(holder)
     }
@@ -123,25 +127,25 @@ mod tests {
         }
     }
 
-    async fn ask(tokens: &Tokens, token: &str) -> Option<Holder> {
-        let turn = tokens.turn().await.unwrap();
-        tokens.ask(&token.into(), turn).await.unwrap()
+    async fn review(tokens: &Tokens, token: &str) -> Option<Holder> {
+        let permit = tokens.permit().await.unwrap();
+        tokens.review(&token.into(), permit).await.unwrap()
     }
 
     #[tokio::test(start_paused = true)]
     async fn token_cache_expires_and_is_bounded() {
         let tokens = Tokens::new(Arc::new(Server));
         let ann = SecretString::from("ann");
-        assert_eq!(tokens.remembers(&ann), None);
-        let holder = ask(&tokens, "ann").await;
-        assert_eq!(tokens.remembers(&ann), holder);
+        assert_eq!(tokens.cached(&ann), None);
+        let holder = review(&tokens, "ann").await;
+        assert_eq!(tokens.cached(&ann), holder);
         tokio::time::advance(Duration::from_secs(1)).await;
-        for number in 0..ANSWERS {
-            ask(&tokens, &format!("{number}")).await;
+        for number in 0..CACHE_SIZE {
+            review(&tokens, &format!("{number}")).await;
         }
-        assert_eq!(tokens.known().len(), ANSWERS);
-        assert_eq!(tokens.remembers(&ann), None);
-        tokio::time::advance(VALID).await;
-        assert_eq!(tokens.remembers(&"7".into()), None);
+        assert_eq!(tokens.cache().len(), CACHE_SIZE);
+        assert_eq!(tokens.cached(&ann), None);
+        tokio::time::advance(CACHE_TTL).await;
+        assert_eq!(tokens.cached(&"7".into()), None);
     }
 }

@@ -28,8 +28,8 @@ const COST_MAX: u32 = 14;
 #[derive(Debug)]
 pub(super) struct Users {
     file: PathBuf,
-    proven: Mutex<BTreeMap<String, Proof>>,
-    turn: Arc<Semaphore>,
+    verified: Mutex<BTreeMap<String, Proof>>,
+    permits: Arc<Semaphore>,
 }
 
 /// SHA-256 digest of a bcrypt hash and a password that matched it. Caching the digest avoids running the slow bcrypt
@@ -47,7 +47,7 @@ fn entries(text: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Returns the reason why a hash is unusable, or `None` if it is usable.
-fn fault(hash: &str) -> Option<&'static str> {
+fn problem(hash: &str) -> Option<&'static str> {
     match hash.parse::<HashParts>() {
         Ok(parts) if parts.get_cost() <= COST_MAX => None,
         Ok(_) => Some("has a password whose hash costs too much: write it with `htpasswd -B -C 10`"),
@@ -63,16 +63,16 @@ impl Users {
     pub(super) fn new(file: PathBuf) -> Result<Self, String> {
         let text =
             std::fs::read_to_string(&file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-        let faults =
-            entries(&text).filter_map(|(name, hash)| Some(format!("{}: {name} {}", file.display(), fault(hash)?)));
-        match faults.into_iter().next() {
-            Some(fault) => Err(fault),
-            None => Ok(Self { file, proven: Mutex::default(), turn: Arc::new(Semaphore::new(1)) }),
+        let problems =
+            entries(&text).filter_map(|(name, hash)| Some(format!("{}: {name} {}", file.display(), problem(hash)?)));
+        match problems.into_iter().next() {
+            Some(problem) => Err(problem),
+            None => Ok(Self { file, verified: Mutex::default(), permits: Arc::new(Semaphore::new(1)) }),
         }
     }
 
-    fn proven(&self) -> MutexGuard<'_, BTreeMap<String, Proof>> {
-        self.proven.lock().unwrap_or_else(PoisonError::into_inner)
+    fn verified(&self) -> MutexGuard<'_, BTreeMap<String, Proof>> {
+        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether the user exists, and a hash to verify against. For an unknown user this is another user's hash,
@@ -80,57 +80,58 @@ impl Users {
     async fn hash(&self, name: &str) -> io::Result<Option<(bool, String)>> {
         let text = tokio::fs::read_to_string(&self.file).await?;
         let own = entries(&text).find(|(user, _)| *user == name).map(|(_, hash)| (true, hash.to_owned()));
-        let other = || entries(&text).find(|(_, hash)| fault(hash).is_none()).map(|(_, hash)| (false, hash.to_owned()));
+        let other =
+            || entries(&text).find(|(_, hash)| problem(hash).is_none()).map(|(_, hash)| (false, hash.to_owned()));
         Ok(own.or_else(other))
     }
 
-    fn is_proven(&self, name: &str, given: &Proof) -> bool {
-        self.proven().get(name).is_some_and(|proven| proven.ct_eq(given).into())
+    fn is_verified(&self, name: &str, given: &Proof) -> bool {
+        self.verified().get(name).is_some_and(|verified| verified.ct_eq(given).into())
     }
 
     /// Checks whether this password has already been verified against the user's current hash.
-    pub(super) async fn remembers(&self, name: &str, password: &SecretString) -> io::Result<bool> {
+    pub(super) async fn is_cached(&self, name: &str, password: &SecretString) -> io::Result<bool> {
         let hash = self.hash(name).await?;
-        Ok(hash.is_some_and(|(own, hash)| own && self.is_proven(name, &proof(&hash, password))))
+        Ok(hash.is_some_and(|(own, hash)| own && self.is_verified(name, &proof(&hash, password))))
     }
 
     /// Waits for the permit to verify a password. Only one verification runs at a time, because it occupies a CPU core.
-    pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.turn).acquire_owned().await.ok()
+    pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.permits).acquire_owned().await.ok()
     }
 
-    /// Verifies the user's password. The permit `turn` is held until the verification ends, even if the client
+    /// Verifies the user's password. The permit `permit` is held until the verification ends, even if the client
     /// disconnects earlier.
-    pub(super) async fn prove(
+    pub(super) async fn verify(
         &self,
         name: &str,
         password: SecretString,
-        turn: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> io::Result<bool> {
         let Some((own, hash)) = self.hash(name).await? else { return Ok(false) };
-        if let (true, Some(fault)) = (own, fault(&hash)) {
-            tracing::warn!(user = name, "a user of the API cannot log in: {name} {fault}");
+        if let (true, Some(problem)) = (own, problem(&hash)) {
+            tracing::warn!(user = name, "a user of the API cannot log in: {name} {problem}");
             return Ok(false);
         }
         let given = proof(&hash, &password);
         // A browser sends many requests at once, so an earlier one may have verified the password while this one waited
         // for the permit.
-        if own && self.is_proven(name, &given) {
+        if own && self.is_verified(name, &given) {
             return Ok(true);
         }
         let verify = move || {
-            let right = bcrypt::verify(password.expose_secret(), &hash).unwrap_or(false) && own;
-            if !right {
+            let correct = bcrypt::verify(password.expose_secret(), &hash).unwrap_or(false) && own;
+            if !correct {
                 thread::sleep(PAUSE);
             }
-            drop(turn);
-            right
+            drop(permit);
+            correct
         };
-        let right = spawn_blocking(verify).await.map_err(io::Error::other)?;
-        if right {
-            self.proven().insert(name.to_owned(), given);
+        let correct = spawn_blocking(verify).await.map_err(io::Error::other)?;
+        if correct {
+            self.verified().insert(name.to_owned(), given);
         }
-        Ok(right)
+        Ok(correct)
     }
 }
 
@@ -146,9 +147,9 @@ mod tests {
         bcrypt::hash(password, 4).unwrap()
     }
 
-    async fn right(users: &Users, name: &str, password: &str) -> bool {
-        let turn = users.turn().await.unwrap();
-        users.prove(name, password.into(), turn).await.unwrap()
+    async fn correct(users: &Users, name: &str, password: &str) -> bool {
+        let permit = users.permit().await.unwrap();
+        users.verify(name, password.into(), permit).await.unwrap()
     }
 
     #[tokio::test]
@@ -157,18 +158,18 @@ mod tests {
         let file = folder.path().join("users");
         fs::write(&file, format!("# people\n\nann:{}\nbob:{}\n", hash("one"), hash("two"))).unwrap();
         let users = Users::new(file.clone()).unwrap();
-        assert!(!users.remembers("ann", &"one".into()).await.unwrap(), "nobody was right yet");
-        assert!(right(&users, "ann", "one").await && right(&users, "bob", "two").await);
+        assert!(!users.is_cached("ann", &"one".into()).await.unwrap(), "nobody was right yet");
+        assert!(correct(&users, "ann", "one").await && correct(&users, "bob", "two").await);
         for (name, password) in [("ann", "two"), ("ann", ""), ("cid", "one"), ("", "one"), ("# people", "")] {
-            assert!(!right(&users, name, password).await, "{name} {password}");
+            assert!(!correct(&users, name, password).await, "{name} {password}");
         }
-        assert!(users.remembers("ann", &"one".into()).await.unwrap());
-        assert!(!users.remembers("ann", &"two".into()).await.unwrap());
+        assert!(users.is_cached("ann", &"one".into()).await.unwrap());
+        assert!(!users.is_cached("ann", &"two".into()).await.unwrap());
 
         fs::write(&file, format!("ann:{}\n", hash("three"))).unwrap();
-        assert!(!users.remembers("ann", &"one".into()).await.unwrap());
-        assert!(!right(&users, "ann", "one").await && right(&users, "ann", "three").await);
-        assert!(!users.remembers("bob", &"two".into()).await.unwrap(), "he was removed");
+        assert!(!users.is_cached("ann", &"one".into()).await.unwrap());
+        assert!(!correct(&users, "ann", "one").await && correct(&users, "ann", "three").await);
+        assert!(!users.is_cached("bob", &"two".into()).await.unwrap(), "he was removed");
     }
 
     #[test]

@@ -3,20 +3,23 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::http::orchestrator::tests::{Known, ask_at};
+use crate::http::orchestrator::tests::{FakeBackend, get_from};
 
 /// Returns the first way in which `value` violates `schema`. Supports only the JSON Schema keywords that the
 /// description uses.
-fn fault(all: &Value, schema: &Value, value: &Value) -> Option<String> {
+fn violation(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     if let Some(name) = schema["$ref"].as_str() {
-        return fault(all, all.pointer(&name[1..]).unwrap_or_else(|| panic!("{name} leads nowhere")), value);
+        return violation(all, all.pointer(&name[1..]).unwrap_or_else(|| panic!("{name} leads nowhere")), value);
     }
     let mut parts = schema["allOf"].as_array().into_iter().flatten();
-    if let Some(found) = parts.find_map(|part| fault(all, part, value)) {
+    if let Some(found) = parts.find_map(|part| violation(all, part, value)) {
         return Some(found);
     }
     if let Some(choices) = schema["anyOf"].as_array() {
-        return choices.iter().all(|one| fault(all, one, value).is_some()).then(|| format!("{value} is none of them"));
+        return choices
+            .iter()
+            .all(|one| violation(all, one, value).is_some())
+            .then(|| format!("{value} is none of them"));
     }
     let kind = match value {
         Value::Null => "null",
@@ -41,27 +44,27 @@ fn fault(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     let fields =
         fields.map(|(name, field)| (schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]), field));
     let items = value.as_array().into_iter().flatten().map(|item| (&schema["items"], item));
-    fields.chain(items).filter(|(schema, _)| schema.is_object()).find_map(|(schema, part)| fault(all, schema, part))
+    fields.chain(items).filter(|(schema, _)| schema.is_object()).find_map(|(schema, part)| violation(all, schema, part))
 }
 
 #[tokio::test]
 async fn every_response_matches_its_openapi_schema() {
     let all = serde_json::to_value(document()).unwrap();
-    let mut answered = 0;
-    for (path, asked) in Known::paths() {
+    let mut succeeded = 0;
+    for (path, url) in FakeBackend::paths() {
         let operation = &all["paths"][&path]["get"];
         assert!(operation["summary"].is_string(), "{path} is not described");
-        let (status, told) = ask_at(&Known::shop(), &asked).await;
+        let (status, response) = get_from(&FakeBackend::shop(), &url).await;
         let schema = |status: &str| &operation["responses"][status]["content"]["application/json"]["schema"];
         if status == 200 {
-            answered += 1;
-            assert_eq!(fault(&all, schema("200"), &told), None, "{asked}: {told}");
+            succeeded += 1;
+            assert_eq!(violation(&all, schema("200"), &response), None, "{url}: {response}");
         } else if !path.starts_with("/leader-check") {
             let error = &all["components"]["schemas"]["Error"];
-            assert_eq!(fault(&all, error, &told), None, "{asked}: {told}");
+            assert_eq!(violation(&all, error, &response), None, "{url}: {response}");
         }
     }
-    assert!(answered > 120, "{answered} answered");
+    assert!(succeeded > 120, "{succeeded} answered");
 }
 
 #[test]

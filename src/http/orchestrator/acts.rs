@@ -7,11 +7,11 @@ use axum::{
 };
 
 use super::{
-    Answer, Parameters, World,
+    ApiResult, Backend, Parameters,
     cluster::{self, Cluster},
-    done,
     fields::Instance,
     instance::instance,
+    success,
     table::Table,
 };
 use crate::{
@@ -48,7 +48,7 @@ pub(super) fn requested_by() -> String {
 }
 
 /// Returns a reason that names the requester, for resources that need a reason.
-pub(super) fn asked() -> String {
+pub(super) fn requester_reason() -> String {
     attribution(&requested_by())
 }
 
@@ -121,7 +121,7 @@ pub(super) fn about(action: Action) -> &'static str {
 pub(super) fn routes() -> Table {
     let mut table = Table::default();
     for (name, action) in OF_SERVER {
-        let call = get(move |world, server: Server| operate(world, name, *action, server.0, None));
+        let call = get(move |backend, server: Server| operate(backend, name, *action, server.0, None));
         let path = format!("/{name}/{{host}}/{{port}}");
         table = match action {
             Action::Regroup => table.wrapped::<Vec<Instance>>(&path, about(*action), call),
@@ -130,8 +130,8 @@ pub(super) fn routes() -> Table {
     }
     for name in BELOW {
         let path = format!("/{name}/{{host}}/{{port}}/{{below}}/{{below_port}}");
-        let call = get(move |world, Path((host, port, below, below_port)): Pair| {
-            operate(world, name, Action::Relocate, (host, port), Some((below, below_port)))
+        let call = get(move |backend, Path((host, port, below, below_port)): Pair| {
+            operate(backend, name, Action::Relocate, (host, port), Some((below, below_port)))
         });
         table = table.wrapped::<Option<Instance>>(&path, about(Action::Relocate), call);
     }
@@ -139,16 +139,16 @@ pub(super) fn routes() -> Table {
         .wrapped::<Option<Instance>>(
             "/purge-binary-logs/{host}/{port}/{log}",
             about(Action::PurgeBinaryLogs),
-            get(|world, Path((host, port, log)): Path<(String, String, String)>| {
-                binary_logs(world, Action::PurgeBinaryLogs, (host, port), Some(log))
+            get(|backend, Path((host, port, log)): Path<(String, String, String)>| {
+                binary_logs(backend, Action::PurgeBinaryLogs, (host, port), Some(log))
             }),
         )
         .wrapped::<Option<Instance>>(
             "/flush-binary-logs/{host}/{port}?binlog",
             about(Action::FlushBinaryLogs),
-            get(|world, server: Server, Query(mut asked): Parameters| {
-                let log = asked.remove("binlog").filter(|log| !log.is_empty());
-                binary_logs(world, Action::FlushBinaryLogs, server.0, log)
+            get(|backend, server: Server, Query(mut params): Parameters| {
+                let log = params.remove("binlog").filter(|log| !log.is_empty());
+                binary_logs(backend, Action::FlushBinaryLogs, server.0, log)
             }),
         )
         .wrapped::<u32>("/delay-replication/{host}/{port}/{seconds}", about(Action::DelayReplication), get(delay))
@@ -175,28 +175,28 @@ pub(super) fn operation(
 
 /// Builds the spec of a forced failover, which replaces the primary regardless of its state.
 pub(super) fn forced(cluster: &Cluster, candidate: Option<String>) -> MysqlFailoverSpec {
-    let cause = FailoverCause { analysis: FORCED.to_owned(), server: None, reason: Some(asked()) };
+    let cause = FailoverCause { analysis: FORCED.to_owned(), server: None, reason: Some(requester_reason()) };
     let (cluster_name, gone_servers) = (cluster.key.name.clone(), Vec::new());
     MysqlFailoverSpec { cluster_name, cause, role: LostRole::Primary, candidate, skip_hooks: false, gone_servers }
 }
 
 /// Returns the state of `servers` after an operation has changed them.
-pub(super) async fn now(world: &World, cluster: &ClusterKey, servers: &[ServerAddr]) -> Vec<Instance> {
-    world.catch_up(cluster, servers).await;
-    let clusters = world.all().await;
+pub(super) async fn current_state(backend: &Backend, cluster: &ClusterKey, servers: &[ServerAddr]) -> Vec<Instance> {
+    backend.catch_up(cluster, servers).await;
+    let clusters = backend.all().await;
     servers.iter().filter_map(|server| instance(cluster::of_server(&clusters, server)?, server)).collect()
 }
 
 /// Runs an operation on a server and responds with the server's new state. For a regroup, responds with the server's
 /// former replicas instead.
 async fn operate(
-    State(world): State<World>,
+    State(backend): State<Backend>,
     call: &'static str,
     action: Action,
     server: (String, String),
     below: Option<(String, String)>,
-) -> Answer {
-    let clusters = world.all().await;
+) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, server) = cluster::server(&clusters, &server)?;
     let below = below.map(|below| cluster::server(&clusters, &below).map(|(_, addr)| addr)).transpose()?;
     let replicas: Vec<_> = cluster.picture.topology().replicas(&server).cloned().collect();
@@ -205,14 +205,14 @@ async fn operate(
         return Err(not_detached(&server).into());
     }
     // The operation decides whether there is anything to do, because it probes the servers again first.
-    let changed = world.operate(&cluster.key, operation(cluster, action, &server, below.as_ref())).await?;
+    let changed = backend.operate(&cluster.key, operation(cluster, action, &server, below.as_ref())).await?;
     if let Some(refusal) = nothing_to_do(cluster, call, &server).filter(|_| !changed) {
         return Err(refusal.into());
     }
     let message = format!("{action:?} of {server} is done");
     Ok(match action {
-        Action::Regroup => done(message, now(&world, &cluster.key, &replicas).await),
-        _ => done(message, now(&world, &cluster.key, &[server]).await.pop()),
+        Action::Regroup => success(message, current_state(&backend, &cluster.key, &replicas).await),
+        _ => success(message, current_state(&backend, &cluster.key, &[server]).await.pop()),
     })
 }
 
@@ -220,7 +220,7 @@ async fn operate(
 /// case.
 fn nothing_to_do(cluster: &Cluster, call: &str, server: &ServerAddr) -> Option<String> {
     let not_a_replica = || format!("instance is not a replica: {server}");
-    let has_source = cluster.picture.snapshot.last(server).is_some_and(|seen| !seen.channels.is_empty());
+    let has_source = cluster.picture.snapshot.last(server).is_some_and(|probe| !probe.channels.is_empty());
     match call {
         "gtid-errant-inject-empty" | "gtid-errant-reset-master" => {
             Some(format!("{call} will not operate on {server} because no errant GTID is found"))
@@ -240,30 +240,30 @@ fn not_detached(server: &ServerAddr) -> String {
 /// Checks whether the server receives transactions from another server of the cluster.
 fn is_connected(cluster: &Cluster, server: &ServerAddr) -> bool {
     let snapshot = &cluster.picture.snapshot;
-    let mut channels = snapshot.last(server).into_iter().flat_map(|seen| &seen.channels);
+    let mut channels = snapshot.last(server).into_iter().flat_map(|probe| &probe.channels);
     channels.any(|channel| channel.receiver == Receiver::Running && snapshot.source_of(channel).is_some())
 }
 
 /// Purges or flushes a server's binary logs. `log` is the binary log to purge or flush up to.
 async fn binary_logs(
-    State(world): State<World>,
+    State(backend): State<Backend>,
     action: Action,
     server: (String, String),
     log: Option<String>,
-) -> Answer {
-    let clusters = world.all().await;
+) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, server) = cluster::server(&clusters, &server)?;
-    let wish = MysqlOperationSpec { binary_log: log, ..operation(cluster, action, &server, None) };
-    world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
-    Ok(done(format!("{action:?} of {server} is done"), now(&world, &cluster.key, &[server]).await.pop()))
+    let spec = MysqlOperationSpec { binary_log: log, ..operation(cluster, action, &server, None) };
+    backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
+    Ok(success(format!("{action:?} of {server} is done"), current_state(&backend, &cluster.key, &[server]).await.pop()))
 }
 
 /// Sets the replication delay of a replica and responds with the delay in seconds.
-async fn delay(State(world): State<World>, Path((host, port, seconds)): Path<(String, String, u32)>) -> Answer {
-    let clusters = world.all().await;
+async fn delay(State(backend): State<Backend>, Path((host, port, seconds)): Path<(String, String, u32)>) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, server) = cluster::server(&clusters, &(host, port))?;
     let delay = Some(Duration::from_ms(u64::from(seconds) * 1000));
-    let wish = MysqlOperationSpec { delay, ..operation(cluster, Action::DelayReplication, &server, None) };
-    world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
-    Ok(done(format!("{server} lags {seconds} s behind on purpose"), seconds))
+    let spec = MysqlOperationSpec { delay, ..operation(cluster, Action::DelayReplication, &server, None) };
+    backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
+    Ok(success(format!("{server} lags {seconds} s behind on purpose"), seconds))
 }

@@ -152,21 +152,22 @@ pub fn entries(cluster: &Cluster) -> Vec<Entry> {
 fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
     let snapshot = &cluster.picture.snapshot;
     let state = snapshot.servers.get(server);
-    let seen = state.and_then(|state| state.last.as_ref());
+    let probe = state.and_then(|state| state.last.as_ref());
     let name = |analysis: &Analysis| analysis.code.row().orchestrator.unwrap_or_else(|| analysis.code.name());
     let failure = found.iter().find(|analysis| !analysis.structure);
     let first = failure.or(found.first());
-    let channel = seen.and_then(|seen| seen.channels.first());
-    let source = seen.and_then(|seen| seen.semi_sync.source.as_ref());
+    let channel = probe.and_then(|probe| probe.channels.first());
+    let source = probe.and_then(|probe| probe.semi_sync.source.as_ref());
     let head = cluster.head() == Some(server);
-    let rests = is_downtimed(cluster, server);
-    let until = downtime(cluster, server).map(|rest| rest.until.0);
+    let downtimed = is_downtimed(cluster, server);
+    let until = downtime(cluster, server).map(|window| window.until.0);
     let member = cluster.picture.topology().members.get(server);
     let hint = failure.filter(|analysis| analysis.calls_for_failover()).map(|_| format!("recover -i {server}"));
-    let shown = instance(cluster, server);
-    let place = |of: fn(&Identity) -> &String| shown.as_ref().map(|one| of(&one.identity).clone()).unwrap_or_default();
+    let analyzed = instance(cluster, server);
+    let place =
+        |of: fn(&Identity) -> &String| analyzed.as_ref().map(|one| of(&one.identity).clone()).unwrap_or_default();
     let replicas = replicas(cluster, server);
-    let all_rest = replicas.count_replicas > 0 && replicas.count_downtimed_replicas == replicas.count_replicas;
+    let all_downtimed = replicas.count_replicas > 0 && replicas.count_downtimed_replicas == replicas.count_replicas;
     Entry {
         analyzed_instance_key: server.into(),
         analyzed_instance_master_key: channel.and_then(|channel| snapshot.source_of(channel)).into(),
@@ -185,8 +186,8 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
         analysis: failure.map_or(NO_PROBLEM, |analysis| name(analysis)).to_owned(),
         description: first.map_or("", |analysis| analysis.code.description()).to_owned(),
         structure_analysis: found.iter().filter(|analysis| analysis.structure).map(|analysis| name(analysis)).collect(),
-        is_downtimed: rests,
-        is_replicas_downtimed: all_rest && failure.is_some_and(|analysis| analysis.skipped),
+        is_downtimed: downtimed,
+        is_replicas_downtimed: all_downtimed && failure.is_some_and(|analysis| analysis.skipped),
         downtime_end_timestamp: until.map(rfc3339_stamp).unwrap_or_default(),
         downtime_remaining_seconds: until.map_or(0, |until| between_s(cluster.seen_at, until)),
         is_binlog_server: false,
@@ -197,8 +198,8 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
         start_active_period: String::new(),
         skippable_due_to_downtime: found.iter().any(|analysis| analysis.skipped),
         command_hint: hint.unwrap_or_default(),
-        is_read_only: seen.is_some_and(|seen| seen.settings.read_only),
-        gtid_mode: seen.map_or_else(String::new, |seen| gtid_mode(seen.settings.gtid_mode).to_owned()),
+        is_read_only: probe.is_some_and(|probe| probe.settings.read_only),
+        gtid_mode: probe.map_or_else(String::new, |probe| gtid_mode(probe.settings.gtid_mode).to_owned()),
         semi_sync_enabled: source.is_some_and(|source| source.enabled),
         semi_sync_status: source.is_some_and(|source| source.active),
         semi_sync_wait_count: source.map_or(0, |source| source.wait_count),
@@ -212,46 +213,46 @@ fn replicas(cluster: &Cluster, server: &ServerAddr) -> Replicas {
     let addrs: Vec<_> = cluster.picture.topology().replicas(server).collect();
     let keys: Vec<Key> = addrs.iter().map(|addr| Key::from(*addr)).collect();
     let valid: Vec<&Observation> = addrs.iter().filter_map(|addr| snapshot.servers.get(*addr)?.answering()).collect();
-    let count = |holds: &dyn Fn(&Observation) -> bool| valid.iter().filter(|seen| holds(seen)).count();
-    let receives = |seen: &Observation, how| seen.channels.iter().any(|channel| channel.receiver == how);
-    let replicates = |seen: &Observation| {
-        receives(seen, Receiver::Running) && seen.channels.iter().all(|channel| channel.applier_running)
+    let count = |holds: &dyn Fn(&Observation) -> bool| valid.iter().filter(|probe| holds(probe)).count();
+    let receives = |probe: &Observation, how| probe.channels.iter().any(|channel| channel.receiver == how);
+    let replicates = |probe: &Observation| {
+        receives(probe, Receiver::Running) && probe.channels.iter().all(|channel| channel.applier_running)
     };
-    let logs = |seen: &Observation| seen.settings.log_bin && seen.settings.log_replica_updates;
+    let logs = |probe: &Observation| probe.settings.log_bin && probe.settings.log_replica_updates;
     let by = |format: BinlogFormat| {
-        count(&|seen| logs(seen) && format_name(seen.settings.binlog_format) == format_name(format))
+        count(&|probe| logs(probe) && format_name(probe.settings.binlog_format) == format_name(format))
     };
     let series: BTreeSet<_> =
-        valid.iter().filter(|seen| logs(seen)).map(|seen| seen.identity.version.series()).collect();
-    let modes = || valid.iter().map(|seen| seen.settings.gtid_mode);
+        valid.iter().filter(|probe| logs(probe)).map(|probe| probe.identity.version.series()).collect();
+    let modes = || valid.iter().map(|probe| probe.settings.gtid_mode);
     let by_gtid = |flavor: Flavor| {
-        let uses = |seen: &&Observation| {
-            seen.identity.version.flavor == flavor && seen.channels.iter().all(|it| it.auto_position)
+        let uses = |probe: &&Observation| {
+            probe.identity.version.flavor == flavor && probe.channels.iter().all(|it| it.auto_position)
         };
         !valid.is_empty() && valid.iter().all(uses)
     };
     let errant = addrs.iter().filter_map(|addr| snapshot.servers.get(*addr)).map(|state| state.errant.to_string());
-    let rests = addrs.iter().filter(|addr| is_downtimed(cluster, addr)).count();
+    let downtimed = addrs.iter().filter(|addr| is_downtimed(cluster, addr)).count();
     Replicas {
         count_replicas: addrs.len(),
         count_valid_replicas: valid.len(),
         count_valid_replicating_replicas: count(&replicates),
-        count_replicas_failing_to_connect_to_master: count(&|seen| receives(seen, Receiver::Connecting)),
-        count_downtimed_replicas: rests,
+        count_replicas_failing_to_connect_to_master: count(&|probe| receives(probe, Receiver::Connecting)),
+        count_downtimed_replicas: downtimed,
         slave_hosts: keys.clone(),
         replicas: keys,
         by_pseudo_gtid: false,
         by_gtid: by_gtid(Flavor::MySql),
         by_mariadb_gtid: by_gtid(Flavor::MariaDb),
         binlog_server_immediate_topology: false,
-        count_semi_sync_replicas_enabled: count(&|seen| seen.semi_sync.replica_enabled == Some(true)),
+        count_semi_sync_replicas_enabled: count(&|probe| probe.semi_sync.replica_enabled == Some(true)),
         count_logging_replicas: count(&logs),
         count_statement_based_logging_replicas: by(BinlogFormat::Statement),
         count_mixed_based_logging_replicas: by(BinlogFormat::Mixed),
         count_row_based_logging_replicas: by(BinlogFormat::Row),
         count_distinct_major_versions_logging_replicas: series.len(),
-        count_delayed_replicas: count(&|seen| seen.channels.iter().any(|channel| channel.delay_s > 0)),
-        count_lagging_replicas: count(&|seen| super::cluster::lags(seen)),
+        count_delayed_replicas: count(&|probe| probe.channels.iter().any(|channel| channel.delay_s > 0)),
+        count_lagging_replicas: count(&|probe| super::cluster::lags(probe)),
         min_gtid_mode: modes().min().map_or("", gtid_mode).to_owned(),
         max_gtid_mode: modes().max().map_or("", gtid_mode).to_owned(),
         max_errant: errant.max().unwrap_or_default(),

@@ -13,12 +13,13 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    Answer, Failure, Parameters, World,
+    ApiError, ApiResult, Backend, Parameters,
     cluster::{Cluster, Key},
-    done, holding,
+    clusters_containing,
     instance::stamp,
-    meant, names,
+    names,
     recovery::{self, Recovery, Step},
+    select_clusters, success,
     table::Table,
 };
 use crate::{
@@ -44,23 +45,25 @@ pub(super) fn routes() -> Table {
             .plain::<Vec<Recovery>>(
                 &format!("/{list}?unacknowledged"),
                 "Recoveries of all clusters, newest first",
-                get(|world, asked| audit(world, asked, None, 0)),
+                get(|backend, params| audit(backend, params, None, 0)),
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/{{page}}?unacknowledged"),
                 "Another 20 of them",
-                get(|world, Path(page): Path<usize>, asked| audit(world, asked, None, page)),
+                get(|backend, Path(page): Path<usize>, params| audit(backend, params, None, page)),
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/id/{{id}}"),
                 "The recovery with a number",
-                get(|world, Path(id): Path<u64>, asked| one(world, asked, move |record| recovery::id(record) == id)),
+                get(|backend, Path(id): Path<u64>, params| {
+                    one(backend, params, move |record| recovery::id(record) == id)
+                }),
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/uid/{{uid}}"),
                 "The recovery with a name",
-                get(|world, Path(uid): Path<String>, asked| {
-                    one(world, asked, move |record| recovery::uid(record) == uid)
+                get(|backend, Path(uid): Path<String>, params| {
+                    one(backend, params, move |record| recovery::uid(record) == uid)
                 }),
             );
         for by in ["cluster", "alias"] {
@@ -68,28 +71,28 @@ pub(super) fn routes() -> Table {
                 .plain::<Vec<Recovery>>(
                     &format!("/{list}/{by}/{{hint}}?unacknowledged"),
                     "Recoveries of a cluster, newest first",
-                    get(|world, Path(hint): Path<String>, asked| audit(world, asked, Some(hint), 0)),
+                    get(|backend, Path(hint): Path<String>, params| audit(backend, params, Some(hint), 0)),
                 )
                 .plain::<Vec<Recovery>>(
                     &format!("/{list}/{by}/{{hint}}/{{page}}?unacknowledged"),
                     "Another 20 of them",
-                    get(|world, Path((hint, page)): Path<(String, usize)>, asked| {
-                        audit(world, asked, Some(hint), page)
+                    get(|backend, Path((hint, page)): Path<(String, usize)>, params| {
+                        audit(backend, params, Some(hint), page)
                     }),
                 );
         }
     }
-    table.merge(following())
+    table.merge(recovery_state_routes())
 }
 
-fn following() -> Table {
+fn recovery_state_routes() -> Table {
     let some = |which: fn(&Cluster, &MysqlFailover) -> bool| {
-        get(move |State(world): State<World>, Path(hint): Path<String>| async move {
-            let cluster = names::find(&world, &hint).await?;
-            Answer::Ok(Json(recoveries(&cluster, |record| which(&cluster, record))).into_response())
+        get(move |State(backend): State<Backend>, Path(hint): Path<String>| async move {
+            let cluster = names::find(&backend, &hint).await?;
+            ApiResult::Ok(Json(recoveries(&cluster, |record| which(&cluster, record))).into_response())
         })
     };
-    let held_back = "Failures about which nothing is done because of a recent recovery";
+    let blocked_summary = "Failures about which nothing is done because of a recent recovery";
     Table::default()
         .plain::<Vec<Step>>("/audit-recovery-steps/{uid}", "What was done in a recovery", get(steps))
         .plain::<Vec<Recovery>>(
@@ -100,18 +103,18 @@ fn following() -> Table {
         .plain::<Vec<Recovery>>(
             "/recently-active-cluster-recovery/{hint}",
             "Recoveries of a cluster that hold back the next",
-            some(holds_back),
+            some(in_cooldown),
         )
         .plain::<Vec<Recovery>>(
             "/recently-active-instance-recovery/{host}/{port}",
             "Recoveries after failures of a server that hold back the next",
             get(of_server),
         )
-        .plain::<Vec<Blocked>>("/blocked-recoveries", held_back, get(|world| blocked(world, None)))
+        .plain::<Vec<Blocked>>("/blocked-recoveries", blocked_summary, get(|backend| blocked(backend, None)))
         .plain::<Vec<Blocked>>(
             "/blocked-recoveries/cluster/{hint}",
-            held_back,
-            get(|world, Path(hint): Path<String>| blocked(world, Some(hint))),
+            blocked_summary,
+            get(|backend, Path(hint): Path<String>| blocked(backend, Some(hint))),
         )
         .wrapped::<Value>("/automated-recovery-filters", "Clusters for which Baton acts by itself", get(filters))
 }
@@ -121,39 +124,41 @@ fn recoveries(cluster: &Cluster, which: impl Fn(&MysqlFailover) -> bool) -> Vec<
 }
 
 /// Responds with one page of the recoveries of one cluster or of all clusters.
-async fn audit(State(world): State<World>, asked: Parameters, hint: Option<String>, page: usize) -> Answer {
-    let clusters = meant(&world, hint.as_deref()).await?;
-    Ok(listed(&clusters, &asked, page, |_| true))
+async fn audit(State(backend): State<Backend>, params: Parameters, hint: Option<String>, page: usize) -> ApiResult {
+    let clusters = select_clusters(&backend, hint.as_deref()).await?;
+    Ok(listed(&clusters, &params, page, |_| true))
 }
 
 /// Responds with the recovery that matches `wanted`.
 async fn one(
-    State(world): State<World>,
-    asked: Parameters,
+    State(backend): State<Backend>,
+    params: Parameters,
     wanted: impl Fn(&MysqlFailover) -> bool + Send + Sync,
-) -> Answer {
-    let clusters = with_record(&world, &wanted).await?;
-    Ok(listed(&clusters, &asked, 0, wanted))
+) -> ApiResult {
+    let clusters = with_record(&backend, &wanted).await?;
+    Ok(listed(&clusters, &params, 0, wanted))
 }
 
 /// Returns the clusters in which to search for the recovery that matches `wanted`.
 async fn with_record(
-    world: &World,
+    backend: &Backend,
     wanted: impl Fn(&MysqlFailover) -> bool + Send + Sync,
-) -> Result<Vec<Cluster>, Failure> {
-    holding(world, |clusters| clusters.iter().flat_map(|cluster| cluster.records.iter()).any(&wanted)).await
+) -> Result<Vec<Cluster>, ApiError> {
+    clusters_containing(backend, |clusters| clusters.iter().flat_map(|cluster| cluster.records.iter()).any(&wanted))
+        .await
 }
 
 /// Builds one page of recoveries, newest first.
 fn listed(
     clusters: &[Cluster],
-    Query(asked): &Parameters,
+    Query(params): &Parameters,
     page: usize,
     wanted: impl Fn(&MysqlFailover) -> bool,
 ) -> Response {
     let records = clusters.iter().flat_map(|cluster| cluster.records.iter().map(move |record| (cluster, record)));
-    let open = asked.get("unacknowledged").is_some_and(|value| value == "true");
-    let wanted = |(_, record): &(&Cluster, &MysqlFailover)| wanted(record) && !(open && record.acknowledged());
+    let unacknowledged = params.get("unacknowledged").is_some_and(|value| value == "true");
+    let wanted =
+        |(_, record): &(&Cluster, &MysqlFailover)| wanted(record) && !(unacknowledged && record.acknowledged());
     let mut records: Vec<_> = records.filter(wanted).collect();
     records.sort_by_key(|(_, record)| std::cmp::Reverse(recovery::id(record)));
     let page = records.into_iter().skip(page.saturating_mul(PAGE)).take(PAGE);
@@ -161,23 +166,23 @@ fn listed(
     Json(recoveries.collect::<Vec<_>>()).into_response()
 }
 
-async fn steps(State(world): State<World>, Path(uid): Path<String>) -> Answer {
+async fn steps(State(backend): State<Backend>, Path(uid): Path<String>) -> ApiResult {
     let wanted = |record: &MysqlFailover| recovery::uid(record) == uid;
-    let clusters = with_record(&world, wanted).await?;
+    let clusters = with_record(&backend, wanted).await?;
     let record = clusters.iter().flat_map(|cluster| cluster.records.iter()).find(|record| wanted(record));
     Ok(Json(record.map(recovery::steps).unwrap_or_default()).into_response())
 }
 
-async fn of_server(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn of_server(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let lost = addr.to_string();
     let about = |record: &MysqlFailover| recovery::lost(record).is_some_and(|server| server == lost);
-    Ok(Json(recoveries(cluster, |record| about(record) && holds_back(cluster, record))).into_response())
+    Ok(Json(recoveries(cluster, |record| about(record) && in_cooldown(cluster, record))).into_response())
 }
 
 /// Checks whether a recovery is still in its cooldown, which blocks the next recovery of the same kind.
-fn holds_back(cluster: &Cluster, record: &MysqlFailover) -> bool {
+fn in_cooldown(cluster: &Cluster, record: &MysqlFailover) -> bool {
     let (history, block_ms) = (&cluster.picture.history, cluster.picture.policy.failover.block_ms);
     let name = recovery::uid(record);
     throttle::blocking(&history.past, block_ms).any(|past| past.name == name)
@@ -209,14 +214,15 @@ impl Blocked {
     }
 }
 
-async fn blocked(State(world): State<World>, hint: Option<String>) -> Answer {
-    let clusters = meant(&world, hint.as_deref()).await?;
-    let blocked = clusters.iter().flat_map(|cluster| held_back(cluster).into_iter().chain(left_below(cluster)));
+async fn blocked(State(backend): State<Backend>, hint: Option<String>) -> ApiResult {
+    let clusters = select_clusters(&backend, hint.as_deref()).await?;
+    let blocked =
+        clusters.iter().flat_map(|cluster| blocked_failover(cluster).into_iter().chain(blocked_relocations(cluster)));
     Ok(Json(blocked.collect::<Vec<_>>()).into_response())
 }
 
 /// Returns the primary's failure if the cooldown of an earlier failover blocks its failover.
-fn held_back(cluster: &Cluster) -> Option<Blocked> {
+fn blocked_failover(cluster: &Cluster) -> Option<Blocked> {
     let Picture { policy, history, view, .. } = &*cluster.picture;
     let view = view.as_ref().filter(|view| Reason::Blocked.is(view.readiness.reason))?;
     let failure = view.held_back.as_ref()?;
@@ -226,7 +232,7 @@ fn held_back(cluster: &Cluster) -> Option<Blocked> {
 
 /// Returns the failed intermediate primaries whose replicas are not being relocated because of the cooldown of a recent
 /// relocation.
-fn left_below(cluster: &Cluster) -> Vec<Blocked> {
+fn blocked_relocations(cluster: &Cluster) -> Vec<Blocked> {
     let Picture { snapshot, policy, history, .. } = &*cluster.picture;
     if policy.paused || policy.failover.intermediate == Mode::DetectOnly {
         return Vec::new();
@@ -248,17 +254,17 @@ fn left_below(cluster: &Cluster) -> Vec<Blocked> {
 }
 
 /// Responds with the clusters that have automatic recovery enabled.
-async fn filters(State(world): State<World>) -> Answer {
-    let clusters = world.complete().await?;
+async fn filters(State(backend): State<Backend>) -> ApiResult {
+    let clusters = backend.complete().await?;
     let acts = |mode: fn(&Cluster) -> Mode| {
         let chosen =
             clusters.iter().filter(|cluster| !cluster.picture.policy.paused && mode(cluster) == Mode::Automatic);
         chosen.map(Cluster::alias).collect::<Vec<_>>()
     };
-    let told = serde_json::json!({
+    let details = serde_json::json!({
         "RecoverMasterClusterFilters": acts(|cluster| cluster.picture.policy.failover.mode),
         "RecoverIntermediateMasterClusterFilters": acts(|cluster| cluster.picture.policy.failover.intermediate),
         "RecoveryIgnoreHostnameFilters": [],
     });
-    Ok(done("Automated recovery configuration details", told))
+    Ok(success("Automated recovery configuration details", details))
 }

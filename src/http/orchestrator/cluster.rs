@@ -112,10 +112,10 @@ impl By {
         if called {
             return Some(Self::Name);
         }
-        let (whole, usual) = (name.parse::<ServerAddr>().ok(), ServerAddr::new(name, MYSQL_PORT).ok());
+        let (whole, default_port) = (name.parse::<ServerAddr>().ok(), ServerAddr::new(name, MYSQL_PORT).ok());
         let by = |addr: &ServerAddr| {
-            let host = usual.as_ref().is_some_and(|usual| usual.host() == addr.host());
-            let server = whole.as_ref() == Some(addr) || usual.as_ref() == Some(addr);
+            let host = default_port.as_ref().is_some_and(|default_port| default_port.host() == addr.host());
+            let server = whole.as_ref() == Some(addr) || default_port.as_ref() == Some(addr);
             if server { Some(Self::Server) } else { host.then_some(Self::Host) }
         };
         servers.into_iter().filter_map(by).min()
@@ -170,15 +170,15 @@ impl Cluster {
     pub fn rest(&self, addr: &ServerAddr) -> Option<Rest> {
         let server = addr.to_string();
         let mut registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
-        if let Some(rest) = registered.find(|rest| rest.server == server) {
-            return Some(rest.clone());
+        if let Some(window) = registered.find(|window| window.server == server) {
+            return Some(window.clone());
         }
         // A host without a port matches all servers on that host.
-        let means = |text: &String| {
+        let matches = |text: &String| {
             text.eq_ignore_ascii_case(&server) || text.trim_matches(['[', ']']).eq_ignore_ascii_case(addr.host())
         };
-        let counts = |entry: &&Maintenance| entry.until.0 > self.seen_at && entry.servers.iter().any(means);
-        let last = self.maintenance.iter().filter(counts).max_by_key(|entry| entry.until.0)?;
+        let applies = |entry: &&Maintenance| entry.until.0 > self.seen_at && entry.servers.iter().any(matches);
+        let last = self.maintenance.iter().filter(applies).max_by_key(|entry| entry.until.0)?;
         let owner = last.owner.clone().unwrap_or_default();
         // `spec.maintenance` has no start time, so use the current time.
         Some(Rest::new(server, self.seen_at, last.until.0, owner, last.reason.clone()))
@@ -223,7 +223,7 @@ impl Cluster {
 
     /// Returns a sort key for choosing among clusters that list the same server; the lowest wins. A cluster in any
     /// namespace can list any address, so a cluster that has successfully probed the server is preferred.
-    fn standing(&self, is_server: impl Fn(&ServerAddr) -> bool) -> (bool, bool) {
+    fn preference(&self, is_server: impl Fn(&ServerAddr) -> bool) -> (bool, bool) {
         let snapshot = &self.picture.snapshot;
         let probed = snapshot.servers.iter().any(|(addr, state)| state.last.is_some() && is_server(addr));
         (!probed, !snapshot.primary.as_ref().is_some_and(is_server))
@@ -237,7 +237,7 @@ impl Cluster {
 pub(super) fn named<'a>(clusters: &'a [Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
     let rank = |cluster: &Cluster| {
         let by = cluster.named_by(name)?;
-        Some((by, cluster.standing(|addr| by == By::Server && By::of(name, false, [addr]) == Some(by))))
+        Some((by, cluster.preference(|addr| by == By::Server && By::of(name, false, [addr]) == Some(by))))
     };
     let best = clusters.iter().filter_map(rank).min();
     let found = clusters.iter().filter(|cluster| best.is_some() && rank(cluster) == best);
@@ -293,7 +293,7 @@ pub fn server<'a>(
 
 /// Finds a server and its cluster for a read-only call. Besides the exact host, accepts an unambiguous prefix that ends
 /// before a dot, such as `db-1` for `db-1.example.com`.
-pub(super) fn server_in_short<'a>(
+pub(super) fn server_by_prefix<'a>(
     clusters: &'a [Cluster],
     named: &(String, String),
 ) -> Result<(&'a Cluster, ServerAddr), String> {
@@ -301,12 +301,13 @@ pub(super) fn server_in_short<'a>(
         Err(unknown) => unknown,
         found => return found,
     };
-    let asked = format!("{}:{}", named.0, named.1).parse::<ServerAddr>().ok();
-    let Some(asked) = asked.filter(|asked| !is_ip(asked)) else { return Err(unknown) };
-    let start = format!("{}.", asked.host());
-    let begins = |addr: &&ServerAddr| addr.host().starts_with(&start) && addr.port() == asked.port() && !is_ip(addr);
-    let found: BTreeSet<_> = clusters.iter().flat_map(Cluster::servers).filter(begins).cloned().collect();
-    one_of(clusters, &asked, &found)?.ok_or(unknown)
+    let requested = format!("{}:{}", named.0, named.1).parse::<ServerAddr>().ok();
+    let Some(requested) = requested.filter(|requested| !is_ip(requested)) else { return Err(unknown) };
+    let start = format!("{}.", requested.host());
+    let has_prefix =
+        |addr: &&ServerAddr| addr.host().starts_with(&start) && addr.port() == requested.port() && !is_ip(addr);
+    let found: BTreeSet<_> = clusters.iter().flat_map(Cluster::servers).filter(has_prefix).cloned().collect();
+    one_of(clusters, &requested, &found)?.ok_or(unknown)
 }
 
 /// Returns the only server in `found` and its cluster, or `None` if `found` is empty.
@@ -330,10 +331,10 @@ pub(super) fn one_of<'a>(
 #[must_use]
 pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a Cluster> {
     let listing = clusters.iter().filter(|cluster| cluster.picture.snapshot.servers.contains_key(server));
-    listing.min_by_key(|cluster| cluster.standing(|addr| addr == server))
+    listing.min_by_key(|cluster| cluster.preference(|addr| addr == server))
 }
 
 /// Checks whether a replica lags enough to be reported as a problem.
-pub(super) fn lags(seen: &Observation) -> bool {
-    lag_s(seen).is_some_and(|lag_s| lag_s > LAG_MAX_S)
+pub(super) fn lags(probe: &Observation) -> bool {
+    lag_s(probe).is_some_and(|lag_s| lag_s > LAG_MAX_S)
 }

@@ -48,8 +48,8 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
     let state = snapshot.servers.get(addr)?;
     let attached =
         |channel: &&Channel| snapshot.source_of(channel).is_some_and(|source| snapshot.leads_to(source, primary));
-    let replica = state.last.as_ref().filter(|seen| seen.settings.closed() && !seen.settings.offline_mode);
-    let channel = replica.and_then(|seen| seen.channels.iter().find(attached));
+    let replica = state.last.as_ref().filter(|probe| probe.settings.closed() && !probe.settings.offline_mode);
+    let channel = replica.and_then(|probe| probe.channels.iter().find(attached));
     let running = channel.is_some_and(|channel| channel.receiver == Receiver::Running && channel.applier_running);
     if running && state.answering().is_some() {
         return None;
@@ -61,7 +61,7 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
     })?;
     let rejoined = match &state.last {
         // A server that rejoined, and failed or was stopped later, is an ordinary problem.
-        Some(seen) => channel.is_some() && has_newer_transactions(status, seen),
+        Some(probe) => channel.is_some() && has_newer_transactions(status, probe),
         // The server has not been probed successfully since the operator started. Assume that it rejoined only after a
         // switchover, where the old primary rejoins immediately.
         None => status.switchover.is_some(),
@@ -70,20 +70,20 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
 }
 
 /// Checks whether a recovery replaced the server or could not repoint it.
-fn leaves_behind(status: &MysqlFailoverStatus, name: &str, seen: Option<&Observation>) -> bool {
+fn leaves_behind(status: &MysqlFailoverStatus, name: &str, probe: Option<&Observation>) -> bool {
     let promoted = status.phase.is_some_and(|phase| phase.promoted()) && status.new_primary != status.old_primary;
     // Also match by `server_uuid`, because a recreated pod has a new address.
-    let same_uuid = seen.is_some_and(|seen| status.old_primary_uuid.as_ref() == Some(&seen.identity.uuid));
+    let same_uuid = probe.is_some_and(|probe| status.old_primary_uuid.as_ref() == Some(&probe.identity.uuid));
     let mut named = status.old_primary.iter().chain(&status.lost_replicas).chain(&status.pending_replicas);
     promoted && (same_uuid || named.any(|server| server == name))
 }
 
 /// Checks whether the server has replicated any transaction that was written after the promotion.
-fn has_newer_transactions(status: &MysqlFailoverStatus, seen: &Observation) -> bool {
+fn has_newer_transactions(status: &MysqlFailoverStatus, probe: &Observation) -> bool {
     let promoted = status.promoted_set.clone().and_then(|text| GtidSet::try_from(text).ok());
-    let replicated = match seen.identity.version.flavor {
-        Flavor::MySql => seen.executed.subtract(&seen.executed.of_source(&seen.identity.uuid)),
-        Flavor::MariaDb => seen.executed.clone(),
+    let replicated = match probe.identity.version.flavor {
+        Flavor::MySql => probe.executed.subtract(&probe.executed.of_source(&probe.identity.uuid)),
+        Flavor::MariaDb => probe.executed.clone(),
     };
     promoted.is_some_and(|promoted| !promoted.contains(&replicated))
 }

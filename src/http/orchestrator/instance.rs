@@ -43,33 +43,33 @@ pub(super) fn between_s(from: Timestamp, to: Timestamp) -> u64 {
 #[must_use]
 pub fn instance(cluster: &Cluster, addr: &ServerAddr) -> Option<Instance> {
     let state = cluster.picture.snapshot.servers.get(addr)?;
-    let seen = state.last.as_ref();
-    let replication = replication(cluster, addr, seen);
+    let probe = state.last.as_ref();
+    let replication = replication(cluster, addr, probe);
     Some(Instance {
-        identity: identity(cluster, addr, seen),
-        logs: logs(seen),
+        identity: identity(cluster, addr, probe),
+        logs: logs(probe),
         gtids: gtids(state),
-        semi_sync: semi_sync(seen),
+        semi_sync: semi_sync(probe),
         check: check(cluster, addr, state),
         group: Group::default(),
         replication,
     })
 }
 
-fn identity(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>) -> Identity {
-    let place = candidate::facts_of(addr, seen, &cluster.picture.policy);
-    let facts = seen.map(|seen| seen.facts.clone()).unwrap_or_default();
-    let maria = seen.is_some_and(|seen| seen.identity.version.flavor == Flavor::MariaDb);
+fn identity(cluster: &Cluster, addr: &ServerAddr, probe: Option<&Observation>) -> Identity {
+    let place = candidate::facts_of(addr, probe, &cluster.picture.policy);
+    let facts = probe.map(|probe| probe.facts.clone()).unwrap_or_default();
+    let maria = probe.is_some_and(|probe| probe.identity.version.flavor == Flavor::MariaDb);
     Identity {
         key: addr.into(),
         instance_alias: facts.server_alias.unwrap_or_default(),
-        uptime: seen.and_then(|seen| seen.setup.uptime_s(seen.at)).unwrap_or_default(),
-        server_id: seen.map_or(0, |seen| seen.identity.server_id),
-        server_uuid: seen.map_or_else(String::new, |seen| seen.identity.uuid.clone()),
-        version: seen.map_or_else(String::new, |seen| seen.identity.version.to_string()),
+        uptime: probe.and_then(|probe| probe.setup.uptime_s(probe.at)).unwrap_or_default(),
+        server_id: probe.map_or(0, |probe| probe.identity.server_id),
+        server_uuid: probe.map_or_else(String::new, |probe| probe.identity.uuid.clone()),
+        version: probe.map_or_else(String::new, |probe| probe.identity.version.to_string()),
         version_comment: String::new(),
         flavor_name: if maria { "MariaDB" } else { "MySQL" },
-        read_only: seen.is_some_and(|seen| seen.settings.read_only),
+        read_only: probe.is_some_and(|probe| probe.settings.read_only),
         cluster_name: cluster.name(),
         suggested_cluster_alias: cluster.alias().to_owned(),
         data_center: place.zone.unwrap_or_default(),
@@ -78,8 +78,8 @@ fn identity(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>) ->
     }
 }
 
-fn logs(seen: Option<&Observation>) -> Logs {
-    let settings = seen.map(|seen| &seen.settings);
+fn logs(probe: Option<&Observation>) -> Logs {
+    let settings = probe.map(|probe| &probe.settings);
     let updates = settings.is_some_and(|settings| settings.log_replica_updates);
     Logs {
         binlog_format: settings.map_or("", |settings| format_name(settings.binlog_format)),
@@ -122,18 +122,18 @@ fn threads(channel: Option<&Channel>) -> (i8, i8) {
     (receiver, i8::from(channel.applier_running))
 }
 
-fn replication(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>) -> Replication {
-    let channel = seen.and_then(|seen| seen.channels.first());
+fn replication(cluster: &Cluster, addr: &ServerAddr, probe: Option<&Observation>) -> Replication {
+    let channel = probe.and_then(|probe| probe.channels.first());
     let snapshot = &cluster.picture.snapshot;
     let source = channel.and_then(|channel| snapshot.source_of(channel).or(channel.source.as_ref()));
     let member = cluster.picture.topology().members.get(addr);
     let replicas: Vec<Key> = cluster.picture.topology().replicas(addr).map(Key::from).collect();
     let (receiver, applier) = threads(channel);
-    let lag = NullInt::from(seen.filter(|_| channel.is_some()).and_then(lag_s));
+    let lag = NullInt::from(probe.filter(|_| channel.is_some()).and_then(lag_s));
     let error = |of: fn(&Channel) -> Option<&crate::core::observation::ThreadError>| {
         channel.and_then(of).map_or_else(String::new, |error| error.message.clone())
     };
-    let uuid = |addr: &ServerAddr| snapshot.last(addr).map(|seen| seen.identity.uuid.as_str());
+    let uuid = |addr: &ServerAddr| snapshot.last(addr).map(|probe| probe.identity.uuid.as_str());
     let above = channel.and_then(|channel| channel.source_uuid.clone()).unwrap_or_default();
     let own = uuid(addr).unwrap_or_default();
     let place =
@@ -171,29 +171,29 @@ fn replication(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>)
 }
 
 fn gtids(state: &ServerState) -> Gtids {
-    let seen = state.last.as_ref();
-    let maria = seen.is_some_and(|seen| seen.identity.version.flavor == Flavor::MariaDb);
-    let mode = seen.map(|seen| seen.settings.gtid_mode).filter(|_| !maria);
-    let by_gtid = seen.is_some_and(|seen| seen.channels.iter().any(|channel| channel.auto_position));
-    let text = |of: fn(&Observation) -> &GtidSet| seen.map_or_else(String::new, |seen| of(seen).to_string());
+    let probe = state.last.as_ref();
+    let maria = probe.is_some_and(|probe| probe.identity.version.flavor == Flavor::MariaDb);
+    let mode = probe.map(|probe| probe.settings.gtid_mode).filter(|_| !maria);
+    let by_gtid = probe.is_some_and(|probe| probe.channels.iter().any(|channel| channel.auto_position));
+    let text = |of: fn(&Observation) -> &GtidSet| probe.map_or_else(String::new, |probe| of(probe).to_string());
     Gtids {
         mode: mode.map_or("", gtid_mode),
         supports_oracle: mode.is_some_and(|mode| mode != GtidMode::Off),
         uses_oracle: by_gtid && !maria,
         uses_mariadb: by_gtid && maria,
         uses_pseudo: false,
-        executed: text(|seen| &seen.executed),
-        purged: text(|seen| &seen.purged),
+        executed: text(|probe| &probe.executed),
+        purged: text(|probe| &probe.purged),
         errant: state.errant.to_string(),
     }
 }
 
-fn semi_sync(seen: Option<&Observation>) -> SemiSync {
-    let both = seen.map(|seen| seen.semi_sync.clone()).unwrap_or_default();
+fn semi_sync(probe: Option<&Observation>) -> SemiSync {
+    let both = probe.map(|probe| probe.semi_sync.clone()).unwrap_or_default();
     let source = |of: fn(&SemiSyncSource) -> bool| both.source.as_ref().is_some_and(of);
     SemiSync {
         semi_sync_available: both.source.is_some() || both.replica_enabled.is_some(),
-        semi_sync_priority: seen.and_then(|seen| seen.facts.semi_sync_priority).unwrap_or_default(),
+        semi_sync_priority: probe.and_then(|probe| probe.facts.semi_sync_priority).unwrap_or_default(),
         semi_sync_master_enabled: source(|source| source.enabled),
         semi_sync_replica_enabled: both.replica_enabled == Some(true),
         semi_sync_master_timeout: both.source.as_ref().map_or(0, |source| source.timeout_ms),
@@ -206,32 +206,34 @@ fn semi_sync(seen: Option<&Observation>) -> SemiSync {
 
 /// Builds the fields for a server's probe results, promotion rule and downtime.
 pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -> Check {
-    let seen = state.last.as_ref();
+    let probe = state.last.as_ref();
     let now = cluster.picture.snapshot.at;
-    let looked = state.looked_at().map(|at| now.since_ms(at));
-    let (valid, recent) = (state.answering().is_some(), looked.is_some_and(|ago_ms| ago_ms <= RECENT_MS));
+    let probe_age_ms = state.looked_at().map(|at| now.since_ms(at));
+    let (valid, recent) = (state.answering().is_some(), probe_age_ms.is_some_and(|ago_ms| ago_ms <= RECENT_MS));
     let policy = &cluster.picture.policy;
-    let rule = seen.map_or(PromotionRule::Neutral, |seen| candidate::rule_of(addr, seen, policy));
-    let (rests, rest) = (policy.rests(addr), downtime(cluster, addr));
-    let rest = rest.as_ref();
+    let rule = probe.map_or(PromotionRule::Neutral, |probe| candidate::rule_of(addr, probe, policy));
+    let (maintenance_reason, window) = (policy.rests(addr), downtime(cluster, addr));
+    let window = window.as_ref();
     Check {
-        last_seen_timestamp: seen.map_or_else(String::new, |seen| stamp(cluster.time(seen.at))),
+        last_seen_timestamp: probe.map_or_else(String::new, |probe| stamp(cluster.time(probe.at))),
         is_last_check_valid: valid,
         is_up_to_date: valid && recent,
         is_recently_checked: recent,
-        seconds_since_last_seen: seen.map(|seen| now.since_ms(seen.at) / 1000).into(),
+        seconds_since_last_seen: probe.map(|probe| now.since_ms(probe.at) / 1000).into(),
         count_snapshots: 0,
-        last_discovery_latency: seen.map_or(0, |seen| seen.took_ms.saturating_mul(1_000_000)),
+        last_discovery_latency: probe.map_or(0, |probe| probe.took_ms.saturating_mul(1_000_000)),
         problems: problems(state, valid, recent),
         is_candidate: matches!(rule, PromotionRule::Must | PromotionRule::Prefer),
         promotion_rule: rule_name(rule),
         is_downtimed: is_downtimed(cluster, addr),
-        downtime_reason: rest.map_or_else(|| rests.unwrap_or_default().to_owned(), |rest| rest.reason.clone()),
-        downtime_owner: rest.map(|rest| rest.owner.clone()).unwrap_or_default(),
-        downtime_end_timestamp: rest.map(|rest| rfc3339_stamp(rest.until.0)).unwrap_or_default(),
-        elapsed_downtime: rest.map_or(0, |rest| between_s(rest.since.0, cluster.seen_at).saturating_mul(NANOSECONDS)),
+        downtime_reason: window
+            .map_or_else(|| maintenance_reason.unwrap_or_default().to_owned(), |window| window.reason.clone()),
+        downtime_owner: window.map(|window| window.owner.clone()).unwrap_or_default(),
+        downtime_end_timestamp: window.map(|window| rfc3339_stamp(window.until.0)).unwrap_or_default(),
+        elapsed_downtime: window
+            .map_or(0, |window| between_s(window.since.0, cluster.seen_at).saturating_mul(NANOSECONDS)),
         unresolved_hostname: String::new(),
-        allow_tls: seen.is_some_and(|seen| seen.channels.iter().any(|channel| channel.tls)),
+        allow_tls: probe.is_some_and(|probe| probe.channels.iter().any(|channel| channel.tls)),
     }
 }
 
@@ -250,13 +252,13 @@ fn rule_name(rule: PromotionRule) -> &'static str {
 
 /// Returns orchestrator's problem codes for a server. All codes except `errant_gtid` are mutually exclusive.
 fn problems(state: &ServerState, valid: bool, recent: bool) -> Vec<&'static str> {
-    let seen = state.last.as_ref();
-    let threads = seen.and_then(|seen| seen.channels.first()).map(|channel| threads(Some(channel)));
+    let probe = state.last.as_ref();
+    let threads = probe.and_then(|probe| probe.channels.first()).map(|channel| threads(Some(channel)));
     let first = match () {
         () if !valid => Some("last_check_invalid"),
         () if !recent => Some("not_recently_checked"),
         () if threads.is_some_and(|threads| threads != (1, 1)) => Some("not_replicating"),
-        () if seen.is_some_and(lags) => Some("replication_lag"),
+        () if probe.is_some_and(lags) => Some("replication_lag"),
         () => None,
     };
     first.into_iter().chain((!state.errant.is_empty()).then_some("errant_gtid")).collect()

@@ -13,11 +13,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{
-    Answer, World,
+    ApiResult, Backend,
     acts::attribution,
     audits::PAGE,
     cluster::{self, Key},
-    holding,
+    clusters_containing,
     instance::stamp,
     recovery, registrations,
     table::Table,
@@ -53,43 +53,45 @@ pub(super) fn routes() -> Table {
         .plain::<Vec<Audit>>(
             "/audit",
             "What was done to servers and who wanted it, newest first",
-            get(|world| audit(world, None, 0)),
+            get(|backend| audit(backend, None, 0)),
         )
         .plain::<Vec<Audit>>(
             "/audit/{page}",
             "Another 20 of them",
-            get(|world, Path(page): Path<usize>| audit(world, None, page)),
+            get(|backend, Path(page): Path<usize>| audit(backend, None, page)),
         )
         .plain::<Vec<Audit>>(
             "/audit/instance/{host}/{port}",
             of_server,
-            get(|world, Path(server): Path<Server>| audit(world, Some(server), 0)),
+            get(|backend, Path(server): Path<Server>| audit(backend, Some(server), 0)),
         )
         .plain::<Vec<Audit>>(
             "/audit/instance/{host}/{port}/{page}",
             "Another 20 of them",
-            get(|world, Path((host, port, page)): Path<(String, String, usize)>| {
-                audit(world, Some((host, port)), page)
+            get(|backend, Path((host, port, page)): Path<(String, String, usize)>| {
+                audit(backend, Some((host, port)), page)
             }),
         )
 }
 
 /// Responds with one page of the audit log, optionally filtered to one server. The server need not exist any more.
-async fn audit(State(world): State<World>, server: Option<Server>, page: usize) -> Answer {
+async fn audit(State(backend): State<Backend>, server: Option<Server>, page: usize) -> ApiResult {
     let server = server.map(|(host, port)| format!("{host}:{port}").parse::<ServerAddr>()).transpose();
     let server = server.map_err(|error| error.to_string())?;
     let clusters = match &server {
-        Some(server) => holding(&world, |clusters| cluster::of_server(clusters, server).is_some()).await?,
-        None => world.complete().await?,
+        Some(server) => {
+            clusters_containing(&backend, |clusters| cluster::of_server(clusters, server).is_some()).await?
+        }
+        None => backend.complete().await?,
     };
     let only = server.as_ref().map(Key::from);
     // Add the entries newest first, because the stable sort below keeps entries of the same second in this order.
-    let mut all: Vec<_> = world.switched().iter().rev().map(|deed| of_deed("all clusters", deed)).collect();
-    let mut unserved = world.unserved();
+    let mut all: Vec<_> = backend.switched().iter().rev().map(|change| of_deed("all clusters", change)).collect();
+    let mut unserved = backend.unserved();
     unserved.retain(|(key, ..)| clusters.iter().all(|cluster| cluster.key != *key));
     let served = clusters.into_iter().map(|cluster| (cluster.key, cluster.registered, cluster.records));
     for (key, registered, records) in served.chain(unserved) {
-        let (switchovers, operations) = (world.switchovers(&key), world.operations(&key));
+        let (switchovers, operations) = (backend.switchovers(&key), backend.operations(&key));
         all.extend(of_cluster(&key, &registered.changes, &records, &switchovers, &operations));
     }
     all.retain(|(_, audit)| only.as_ref().is_none_or(|only| *only == audit.audit_instance_key));
@@ -109,7 +111,7 @@ pub(in crate::http) fn of_cluster(
     operations: &[MysqlOperation],
 ) -> Vec<Entry> {
     let name = key.to_string();
-    let changes = changes.iter().rev().map(|deed| unverified(of_deed(&name, deed)));
+    let changes = changes.iter().rev().map(|change| unverified(of_deed(&name, change)));
     let switched = unrecorded(records, switchovers).filter_map(of_switchover).map(unverified);
     let recovered = records.iter().map(|found| {
         let entry = of_recovery(found, switchovers);
@@ -117,9 +119,9 @@ pub(in crate::http) fn of_cluster(
         let has_author = RecoveryKind::of(&cause.analysis).is_requested() || cause.reason.is_some();
         if has_author { unverified(entry) } else { entry }
     });
-    let noted = records.iter().filter_map(of_acknowledgement).map(unverified);
+    let acknowledgments = records.iter().filter_map(of_acknowledgement).map(unverified);
     let operated = operations.iter().map(of_operation).map(unverified);
-    changes.chain(switched).chain(recovered).chain(noted).chain(operated).collect()
+    changes.chain(switched).chain(recovered).chain(acknowledgments).chain(operated).collect()
 }
 
 /// Marks an entry's author as unverified. This applies to entries from objects in the cluster's namespace, where any
@@ -129,7 +131,7 @@ pub(in crate::http) fn unverified((at, audit): Entry) -> Entry {
 }
 
 /// Formats the requester, unless `reason` already has the same text, as it does for requests made through this API.
-fn asked_by(by: Option<&String>, reason: Option<&String>) -> Option<String> {
+fn requester_note(by: Option<&String>, reason: Option<&String>) -> Option<String> {
     let by = by?;
     let repeats = reason.is_some_and(|reason| [attribution(by), legacy_attribution(by)].contains(reason));
     (!repeats).then(|| attribution(by))
@@ -143,22 +145,22 @@ fn legacy_attribution(requester: &str) -> String {
 
 /// Returns who requested the switchover that a failover record describes. Records written by earlier Baton versions
 /// lack the requester, so the `MysqlSwitchover` is the fallback.
-fn requested_by<'a>(found: &'a MysqlFailover, asked: &'a [MysqlSwitchover]) -> Option<&'a String> {
+fn requested_by<'a>(found: &'a MysqlFailover, switchovers: &'a [MysqlSwitchover]) -> Option<&'a String> {
     let switchover = found.status.as_ref()?.switchover.as_ref()?;
-    let own = asked.iter().find(|asked| asked.metadata.uid.as_ref() == Some(&switchover.uid));
+    let own = switchovers.iter().find(|one| one.metadata.uid.as_ref() == Some(&switchover.uid));
     switchover.requested_by.as_ref().or(own.and_then(|own| own.spec.requested_by.as_ref()))
 }
 
-fn of_recovery(found: &MysqlFailover, asked: &[MysqlSwitchover]) -> Entry {
+fn of_recovery(found: &MysqlFailover, switchovers: &[MysqlSwitchover]) -> Entry {
     let at = found.began();
-    let by = asked_by(requested_by(found, asked), found.spec.cause.reason.as_ref());
-    let said = [Some(record::cause(found)), by, Some(record::result(found))];
+    let by = requester_note(requested_by(found, switchovers), found.spec.cause.reason.as_ref());
+    let parts = [Some(record::cause(found)), by, Some(record::result(found))];
     let audit = Audit {
         audit_id: recovery::id(found),
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: found.spec.cause.analysis.clone(),
         audit_instance_key: recovery::lost(found).and_then(recovery::key).unwrap_or_default(),
-        message: said.into_iter().flatten().collect::<Vec<_>>().join("; "),
+        message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     (at, audit)
 }
@@ -169,14 +171,14 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     status.phase.filter(|phase| phase.finished())?;
     let at = found.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let to = spec.to.as_ref().map(|to| format!("to {to}"));
-    let by = asked_by(spec.requested_by.as_ref(), spec.reason.as_ref());
-    let said = [to, by, spec.reason.clone(), Some(record::handover(found))];
+    let by = requester_note(spec.requested_by.as_ref(), spec.reason.as_ref());
+    let parts = [to, by, spec.reason.clone(), Some(record::handover(found))];
     let audit = Audit {
         audit_id: recovery::number(at, found.metadata.uid.as_deref()),
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: SWITCHOVER.to_owned(),
         audit_instance_key: status.from.as_deref().and_then(recovery::key).unwrap_or_default(),
-        message: said.into_iter().flatten().collect::<Vec<_>>().join("; "),
+        message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     Some((at, audit))
 }
@@ -184,14 +186,14 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
 /// Builds the entry for an acknowledged recovery. The entry is filed under the server that failed.
 fn of_acknowledgement(found: &MysqlFailover) -> Option<Entry> {
     let (at, by) = (recovery::acknowledged_at(found), found.acknowledger()?);
-    let said = [Some(recovery::uid(found)), recovery::comment(found).filter(|comment| !comment.is_empty())];
-    let said = said.into_iter().flatten().collect::<Vec<_>>().join("; ");
+    let parts = [Some(recovery::uid(found)), recovery::comment(found).filter(|comment| !comment.is_empty())];
+    let parts = parts.into_iter().flatten().collect::<Vec<_>>().join("; ");
     let audit = Audit {
         audit_id: registrations::number(&("ack-recovery", &found.metadata.uid)),
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: "ack-recovery".to_owned(),
         audit_instance_key: recovery::lost(found).and_then(recovery::key).unwrap_or_default(),
-        message: format!("{said}; {}", attribution(by)),
+        message: format!("{parts}; {}", attribution(by)),
     };
     Some((at, audit))
 }
@@ -202,28 +204,28 @@ fn of_operation(found: &MysqlOperation) -> Entry {
     let to = spec.source.as_ref().or(spec.binary_log.as_ref()).map(|to| format!("to {to}"));
     let by = spec.requested_by.as_deref().map(attribution);
     let phase = status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}"));
-    let said = [to, by, spec.reason.clone(), Some(phase), status.message];
+    let parts = [to, by, spec.reason.clone(), Some(phase), status.message];
     let audit = Audit {
         audit_id: recovery::number(at, found.metadata.uid.as_deref()),
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: format!("{:?}", spec.action),
         audit_instance_key: recovery::key(&spec.server).unwrap_or_default(),
-        message: said.into_iter().flatten().collect::<Vec<_>>().join("; "),
+        message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     (at, audit)
 }
 
-/// Builds the entry for a recorded change. `whole` names the target, such as a cluster, if the change does not apply to
+/// Builds the entry for a recorded change. `target` names the target, such as a cluster, if the change does not apply to
 /// a single server.
-pub(in crate::http) fn of_deed(whole: &str, found: &Deed) -> Entry {
-    let Deed { at, what, server, by, said } = found;
-    let told = [Some(whole).filter(|_| server.is_none()), Some(said.as_str()).filter(|said| !said.is_empty())];
+pub(in crate::http) fn of_deed(target: &str, found: &Deed) -> Entry {
+    let Deed { at, what, server, by, said: detail } = found;
+    let parts = [Some(target).filter(|_| server.is_none()), Some(detail.as_str()).filter(|detail| !detail.is_empty())];
     let audit = Audit {
-        audit_id: registrations::number(&(whole, at.0.as_second(), what, server, said, legacy_attribution(by))),
+        audit_id: registrations::number(&(target, at.0.as_second(), what, server, detail, legacy_attribution(by))),
         audit_timestamp: stamp(at.0),
         audit_type: what.clone(),
         audit_instance_key: server.as_deref().and_then(recovery::key).unwrap_or_default(),
-        message: told.into_iter().flatten().chain([attribution(by).as_str()]).collect::<Vec<_>>().join("; "),
+        message: parts.into_iter().flatten().chain([attribution(by).as_str()]).collect::<Vec<_>>().join("; "),
     };
     (Some(at.0), audit)
 }

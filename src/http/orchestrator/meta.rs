@@ -12,10 +12,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Answer, Envelope, World, done, error, table::Table};
+use super::{ApiResult, Backend, Envelope, error, success, table::Table};
 
 /// Error message of the health calls when no leader is known.
-const UNLED: &str = "no replica of the operator is known to lead";
+const NO_LEADER: &str = "no replica of the operator is known to lead";
 
 /// Identity and leadership state of this operator replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,20 +33,20 @@ pub struct Node {
 impl Node {
     /// Checks whether a leader is known. If the Lease names this pod but this process is not the leader, the Lease is
     /// left over from before a restart and does not count.
-    fn is_led(&self) -> bool {
+    fn has_leader(&self) -> bool {
         self.leads || self.leader.as_ref().is_some_and(|leader| *leader != self.name)
     }
 }
 
 pub(super) fn routes() -> Table {
     let ok = || get(|| async { Json("OK") });
-    let healthy = || get(|State(world): State<World>| async move { status(&world.node()) });
+    let healthy = || get(|State(backend): State<Backend>| async move { status(&backend.node()) });
     let leader = "Whether this replica of the operator leads";
     let another = "Has another replica of the operator lead, at best one with this in its name";
-    let yields = || get(|world, Path(to): Path<String>| hand_over(world, to));
-    let grabs = |State(world): State<World>| {
-        let own = world.node().name;
-        hand_over(State(world), own)
+    let yields = || get(|backend, Path(to): Path<String>| hand_over(backend, to));
+    let grabs = |State(backend): State<Backend>| {
+        let own = backend.node().name;
+        hand_over(State(backend), own)
     };
     Table::default()
         .wrapped::<String>("/raft-yield/{replica}", another, yields())
@@ -55,7 +55,7 @@ pub(super) fn routes() -> Table {
         .wrapped::<String>(
             "/reelect",
             "Has another replica of the operator lead",
-            get(|world| hand_over(world, String::new())),
+            get(|backend| hand_over(backend, String::new())),
         )
         .wrapped::<Status>("/health", "Who answers, and who leads", healthy())
         .wrapped::<Status>("/status", "Who answers, and who leads", healthy())
@@ -65,39 +65,39 @@ pub(super) fn routes() -> Table {
         .plain::<String>(
             "/leader-check",
             leader,
-            get(|State(world): State<World>| async move { leads(&world.node(), 404) }),
+            get(|State(backend): State<Backend>| async move { leads(&backend.node(), 404) }),
         )
         .plain::<String>(
             "/leader-check/{code}",
             leader,
-            get(|State(world): State<World>, Path(code): Path<u16>| async move { leads(&world.node(), code) }),
+            get(|State(backend): State<Backend>, Path(code): Path<u16>| async move { leads(&backend.node(), code) }),
         )
         .plain::<String>(
             "/raft-health",
             "healthy: a Lease does what raft did",
-            get(|State(world): State<World>| async move { raft_health(&world.node()) }),
+            get(|State(backend): State<Backend>| async move { raft_health(&backend.node()) }),
         )
         .plain::<String>(
             "/raft-state",
             "Leader or Follower",
-            get(|State(world): State<World>| async move { Json(state(&world.node())) }),
+            get(|State(backend): State<Backend>| async move { Json(state(&backend.node())) }),
         )
         .plain::<String>(
             "/raft-leader",
             "The replica of the operator that leads",
-            get(|State(world): State<World>| async move { Json(world.node().leader.unwrap_or_default()) }),
+            get(|State(backend): State<Backend>| async move { Json(backend.node().leader.unwrap_or_default()) }),
         )
 }
 
 /// Asks the leader to step down. As in orchestrator, the response is sent before leadership changes, because this
 /// replica may itself be the leader. `to` is part of the preferred successor's name, or empty for any other replica.
-async fn hand_over(State(world): State<World>, to: String) -> Answer {
-    let leader = world.node().leader.unwrap_or_default();
+async fn hand_over(State(backend): State<Backend>, to: String) -> ApiResult {
+    let leader = backend.node().leader.unwrap_or_default();
     if !to.is_empty() && leader.contains(&to) {
-        return Ok(done(format!("{leader} leads"), to));
+        return Ok(success(format!("{leader} leads"), to));
     }
-    world.hand_over(&to).await?;
-    Ok(done(format!("{leader} leaves the lead to another replica"), to))
+    backend.hand_over(&to).await?;
+    Ok(success(format!("{leader} leaves the lead to another replica"), to))
 }
 
 fn state(node: &Node) -> &'static str {
@@ -105,7 +105,7 @@ fn state(node: &Node) -> &'static str {
 }
 
 fn raft_health(node: &Node) -> Response {
-    if node.is_led() { Json("healthy").into_response() } else { error(UNLED) }
+    if node.has_leader() { Json("healthy").into_response() } else { error(NO_LEADER) }
 }
 
 /// Responds with 200 on the leader and with the error status `otherwise` elsewhere, so that a load balancer can find
@@ -159,7 +159,7 @@ struct Status {
 fn status(node: &Node) -> Response {
     let leader = node.leader.clone().unwrap_or_default();
     let status = Status {
-        healthy: node.is_led(),
+        healthy: node.has_leader(),
         hostname: node.name.clone(),
         token: String::new(),
         is_active_node: node.leads,
@@ -174,7 +174,7 @@ fn status(node: &Node) -> Response {
             db_backend: "",
             last_reported: NEVER,
         },
-        error: (!node.is_led()).then(|| UNLED.to_owned()),
+        error: (!node.has_leader()).then(|| NO_LEADER.to_owned()),
         available_nodes: Vec::new(),
         raft_leader: leader,
         is_raft_leader: node.leads,
@@ -183,9 +183,9 @@ fn status(node: &Node) -> Response {
         raft_healthy_members: vec![node.name.clone()],
     };
     if status.healthy {
-        return done("Application node is healthy", status);
+        return success("Application node is healthy", status);
     }
-    let message = format!("Application node is unhealthy: {UNLED}");
+    let message = format!("Application node is unhealthy: {NO_LEADER}");
     (StatusCode::INTERNAL_SERVER_ERROR, Json(Envelope { code: "ERROR", message, details: status })).into_response()
 }
 
@@ -204,11 +204,14 @@ mod tests {
             let (name, leader) = ("baton-1".to_owned(), leader.map(str::to_owned));
             let node = Node { name, leader, leads, version: "1" };
             assert_eq!(raft_health(&node).status(), code, "{node:?}");
-            let told = status(&node);
-            assert_eq!(told.status(), code, "{node:?}");
-            let body = axum::body::to_bytes(told.into_body(), 1 << 20).await.unwrap();
-            let told: Value = serde_json::from_slice(&body).unwrap();
-            assert_eq!((told["Code"] == "OK", &told["Details"]["Healthy"]), (code == 200, &Value::from(code == 200)));
+            let response = status(&node);
+            assert_eq!(response.status(), code, "{node:?}");
+            let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
+            let response: Value = serde_json::from_slice(&body).unwrap();
+            assert_eq!(
+                (response["Code"] == "OK", &response["Details"]["Healthy"]),
+                (code == 200, &Value::from(code == 200))
+            );
         }
     }
 }

@@ -9,12 +9,11 @@ use axum::{
 use regex::Regex;
 
 use super::{
-    Answer, Parameters, World,
-    acts::{Wish, about, now, operation},
+    ApiResult, Backend, Parameters,
+    acts::{Wish, about, current_state, operation},
     cluster::{self, Cluster, Key},
-    done,
     fields::Instance,
-    names,
+    names, success,
     table::Table,
 };
 use crate::{
@@ -44,10 +43,10 @@ const ONE: &[(&str, Plan, &str)] = &[
 ];
 
 /// Function that returns the new source for a server's replicas. `None` means that they reconnect to the same server.
-type Goal = fn(&Cluster, &ServerAddr) -> Result<Option<ServerAddr>, String>;
+type NewSource = fn(&Cluster, &ServerAddr) -> Result<Option<ServerAddr>, String>;
 
 /// Calls that move a server's replicas and respond with the replicas that were moved.
-const REPLICAS: &[(&str, Goal, &str)] = &[
+const REPLICAS: &[(&str, NewSource, &str)] = &[
     ("move-up-replicas", above, "Has the replicas of a server replicate from its source"),
     ("match-up-replicas", above, "Has the replicas of a server replicate from its source"),
     ("repoint-replicas", |_, _| Ok(None), "Has the replicas of a server connect to it anew"),
@@ -60,17 +59,17 @@ pub(super) fn routes() -> Table {
     let mut table = Table::default();
     let path = |name: &str| format!("/{name}/{{host}}/{{port}}");
     for (name, steps, about) in ONE {
-        let call = get(move |world, server: Path<Server>| one(world, server.0, *steps));
+        let call = get(move |backend, server: Path<Server>| one(backend, server.0, *steps));
         table = table.wrapped::<Option<Instance>>(&path(name), about, call);
     }
-    for (name, goal, about) in REPLICAS {
-        let call = get(move |world, server: Path<Server>, asked| replicas(world, asked, server.0, *goal));
+    for (name, new_source, about) in REPLICAS {
+        let call = get(move |backend, server: Path<Server>, params| replicas(backend, params, server.0, *new_source));
         table = table.wrapped::<Vec<Instance>>(&format!("{}?pattern", path(name)), about, call);
     }
     for name in REPLICAS_BELOW {
         let path = format!("/{name}/{{host}}/{{port}}/{{below}}/{{below_port}}?pattern");
-        let call = get(|world, Path((host, port, below, below_port)): Pair, asked| {
-            replicas_below(world, asked, (host, port), (below, below_port))
+        let call = get(|backend, Path((host, port, below, below_port)): Pair, params| {
+            replicas_below(backend, params, (host, port), (below, below_port))
         });
         table = table.wrapped::<Vec<Instance>>(&path, about(Action::RelocateReplicas), call);
     }
@@ -114,39 +113,49 @@ fn above(cluster: &Cluster, addr: &ServerAddr) -> Result<Option<ServerAddr>, Str
 }
 
 /// Runs the operations in order and stops at the first failure.
-async fn carry(world: &World, cluster: &Cluster, steps: Steps) -> Result<(), String> {
+async fn run_steps(backend: &Backend, cluster: &Cluster, steps: Steps) -> Result<(), String> {
     for (action, server, source) in steps {
-        let wish = operation(cluster, action, &server, source.as_ref());
-        let ended = world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await;
+        let spec = operation(cluster, action, &server, source.as_ref());
+        let ended = backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await;
         ended.map_err(|reason| format!("{server}: {reason}"))?;
     }
     Ok(())
 }
 
-async fn one(State(world): State<World>, server: Server, plan: Plan) -> Answer {
-    let clusters = world.all().await;
+async fn one(State(backend): State<Backend>, server: Server, plan: Plan) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
-    carry(&world, cluster, plan(cluster, &addr)?).await?;
-    Ok(done(format!("{addr} is moved"), now(&world, &cluster.key, &[addr]).await.pop()))
+    run_steps(&backend, cluster, plan(cluster, &addr)?).await?;
+    Ok(success(format!("{addr} is moved"), current_state(&backend, &cluster.key, &[addr]).await.pop()))
 }
 
-async fn replicas(State(world): State<World>, asked: Parameters, server: Server, goal: Goal) -> Answer {
-    let clusters = world.all().await;
+async fn replicas(
+    State(backend): State<Backend>,
+    params: Parameters,
+    server: Server,
+    new_source: NewSource,
+) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
-    move_replicas(&world, cluster, &addr, goal(cluster, &addr)?.as_ref(), &asked).await
+    move_replicas(&backend, cluster, &addr, new_source(cluster, &addr)?.as_ref(), &params).await
 }
 
-async fn replicas_below(State(world): State<World>, asked: Parameters, server: Server, below: Server) -> Answer {
-    let clusters = world.all().await;
+async fn replicas_below(
+    State(backend): State<Backend>,
+    params: Parameters,
+    server: Server,
+    below: Server,
+) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let (_, below) = cluster::server(&clusters, &below)?;
-    move_replicas(&world, cluster, &addr, Some(&below), &asked).await
+    move_replicas(&backend, cluster, &addr, Some(&below), &params).await
 }
 
 /// Compiles the `pattern` parameter, which selects replicas by `host:port`. Returns `None` if there is no pattern,
 /// which selects all replicas.
-fn pattern(asked: &Parameters) -> Result<Option<Regex>, String> {
-    let Some(text) = asked.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
+fn pattern(params: &Parameters) -> Result<Option<Regex>, String> {
+    let Some(text) = params.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
     Compiler::default().compile(text).map(Some).map_err(|error| match error {
         PatternError::Syntax => format!("{text:?} is no regular expression"),
         limit => format!("{text:?} {limit}"),
@@ -155,16 +164,17 @@ fn pattern(asked: &Parameters) -> Result<Option<Regex>, String> {
 
 /// Moves the selected replicas of `addr` to `source`. Without a source, restarts their replication instead.
 async fn move_replicas(
-    world: &World,
+    backend: &Backend,
     cluster: &Cluster,
     addr: &ServerAddr,
     source: Option<&ServerAddr>,
-    asked: &Parameters,
-) -> Answer {
-    let pattern = pattern(asked)?;
+    params: &Parameters,
+) -> ApiResult {
+    let pattern = pattern(params)?;
     let found = |replica: &ServerAddr| pattern.as_ref().is_none_or(|pattern| pattern.is_match(&replica.to_string()));
-    let meant = cluster.picture.topology().replicas(addr).filter(|replica| Some(*replica) != source && found(replica));
-    let replicas: Vec<_> = meant.cloned().collect();
+    let selected =
+        cluster.picture.topology().replicas(addr).filter(|replica| Some(*replica) != source && found(replica));
+    let replicas: Vec<_> = selected.cloned().collect();
     let each = |action| replicas.iter().map(|replica| (action, replica.clone(), source.cloned())).collect::<Steps>();
     let steps = match source {
         None => each(Action::RestartReplica),
@@ -172,21 +182,21 @@ async fn move_replicas(
         Some(_) if pattern.is_none() => vec![(Action::RelocateReplicas, addr.clone(), source.cloned())],
         Some(_) => each(Action::Relocate),
     };
-    carry(world, cluster, steps).await?;
-    let mut moved = now(world, &cluster.key, &replicas).await;
+    run_steps(backend, cluster, steps).await?;
+    let mut moved = current_state(backend, &cluster.key, &replicas).await;
     // Report only the replicas that really moved. Some may have had to stay, and a script may use the response to
     // decide to shut down the old source.
     moved.retain(|instance| source.is_none_or(|source| instance.replication.master_key == Key::from(source)));
-    Ok(done(format!("Replicas of {addr}: {} moved", moved.len()), moved))
+    Ok(success(format!("Replicas of {addr}: {} moved", moved.len()), moved))
 }
 
-async fn can_replicate(State(world): State<World>, Path((host, port, below, below_port)): Pair) -> Answer {
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &(host, port)).await?;
-    let (_, other) = names::server(&world, &clusters, &(below, below_port)).await?;
+async fn can_replicate(State(backend): State<Backend>, Path((host, port, below, below_port)): Pair) -> ApiResult {
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &(host, port)).await?;
+    let (_, other) = names::server(&backend, &clusters, &(below, below_port)).await?;
     let snapshot = &cluster.picture.snapshot;
-    let seen = |addr: &ServerAddr| snapshot.servers.get(addr).and_then(|state| state.answering());
-    let all = seen(&addr).zip(seen(&other)).zip(cluster.head().and_then(seen));
-    let can = all.is_some_and(|((seen, other), primary)| obstacle(seen, other, primary).is_none());
-    Ok(done((can && addr != other).to_string(), Key::from(&other)))
+    let probe = |addr: &ServerAddr| snapshot.servers.get(addr).and_then(|state| state.answering());
+    let all = probe(&addr).zip(probe(&other)).zip(cluster.head().and_then(probe));
+    let can = all.is_some_and(|((probe, other), primary)| obstacle(probe, other, primary).is_none());
+    Ok(success((can && addr != other).to_string(), Key::from(&other)))
 }

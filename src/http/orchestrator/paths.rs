@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn old_endpoint_names_map_to_current_ones() {
-        for (asked, route) in [
+        for (path, route) in [
             ("/api/instance-slaves/db-1/3306", "/api/instance-replicas/db-1/3306"),
             ("/api/start-slave/slave-1/3306/", "/api/start-replica/slave-1/3306"),
             ("/api/enslave-siblings/db-1/3306", "/api/take-siblings/db-1/3306"),
@@ -60,7 +60,7 @@ mod tests {
             ("/api/clusters", "/api/clusters"),
             ("/healthz/", "/healthz/"),
         ] {
-            assert_eq!(canonical_path(asked), route);
+            assert_eq!(canonical_path(path), route);
         }
         let request = Request::get("/api/search-slaves/?s=db%2F1").body(()).unwrap();
         assert_eq!(canonical(request).uri(), "/api/search-replicas?s=db%2F1");

@@ -12,12 +12,11 @@ use schemars::JsonSchema;
 use serde_json::{Value, json};
 
 use super::{
-    Answer, Parameters, World,
+    ApiResult, Backend, Parameters,
     cluster::{self, Cluster, Key},
-    done,
     fields::Instance,
     instance::instance,
-    names,
+    names, success,
     table::Table,
 };
 use crate::{
@@ -26,7 +25,7 @@ use crate::{
 };
 
 /// Lifetime of a submitted pool.
-const POOL: SignedDuration = SignedDuration::from_hours(1);
+const POOL_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 
 pub(super) fn routes() -> Table {
     let table = Table::default().wrapped::<String>(
@@ -34,15 +33,19 @@ pub(super) fn routes() -> Table {
         "Replaces the list of servers in a pool, for an hour",
         get(submit),
     );
-    let table =
-        telling::<BTreeMap<String, Vec<Key>>>(table, "cluster-pool-instances", "Servers of a cluster by pool", members);
-    let table = telling::<Vec<Instance>>(
+    let table = add_query::<BTreeMap<String, Vec<Key>>>(
+        table,
+        "cluster-pool-instances",
+        "Servers of a cluster by pool",
+        members,
+    );
+    let table = add_query::<Vec<Instance>>(
         table,
         "heuristic-cluster-pool-instances",
         "Replicas of a cluster that are in a pool and can be read from",
         |cluster, pool| json!(replicas(cluster, pool)),
     );
-    telling::<u64>(
+    add_query::<u64>(
         table,
         "heuristic-cluster-pool-lag",
         "How many seconds the last of them is behind",
@@ -51,28 +54,33 @@ pub(super) fn routes() -> Table {
 }
 
 /// Adds both routes of a pool query: one for all pools of a cluster and one for a single pool.
-fn telling<T: JsonSchema>(table: Table, name: &str, about: &str, tell: fn(&Cluster, Option<&str>) -> Value) -> Table {
+fn add_query<T: JsonSchema>(
+    table: Table,
+    name: &str,
+    about: &str,
+    render: fn(&Cluster, Option<&str>) -> Value,
+) -> Table {
     table
         .wrapped::<T>(
             &format!("/{name}/{{hint}}"),
             about,
-            get(move |world, Path(hint): Path<String>| of(world, hint, None, tell)),
+            get(move |backend, Path(hint): Path<String>| of(backend, hint, None, render)),
         )
         .wrapped::<T>(
             &format!("/{name}/{{hint}}/{{pool}}"),
             about,
-            get(move |world, Path((hint, pool)): Path<(String, String)>| of(world, hint, Some(pool), tell)),
+            get(move |backend, Path((hint, pool)): Path<(String, String)>| of(backend, hint, Some(pool), render)),
         )
 }
 
 async fn of(
-    State(world): State<World>,
+    State(backend): State<Backend>,
     hint: String,
     pool: Option<String>,
-    tell: fn(&Cluster, Option<&str>) -> Value,
-) -> Answer {
-    let cluster = names::find(&world, &hint).await?;
-    Ok(done(format!("Pools of cluster {}", cluster.name()), tell(&cluster, pool.as_deref())))
+    render: fn(&Cluster, Option<&str>) -> Value,
+) -> ApiResult {
+    let cluster = names::find(&backend, &hint).await?;
+    Ok(success(format!("Pools of cluster {}", cluster.name()), render(&cluster, pool.as_deref())))
 }
 
 fn pools<'a>(cluster: &'a Cluster, wanted: Option<&'a str>) -> impl Iterator<Item = (&'a str, Vec<ServerAddr>)> {
@@ -93,15 +101,15 @@ fn replicas(cluster: &Cluster, pool: Option<&str>) -> Vec<Instance> {
 }
 
 /// Replaces the members of a pool in all clusters.
-async fn submit(State(world): State<World>, Path(pool): Path<String>, Query(asked): Parameters) -> Answer {
-    let clusters = world.complete().await?;
-    let listed = asked.get("instances").map(String::as_str).unwrap_or_default();
+async fn submit(State(backend): State<Backend>, Path(pool): Path<String>, Query(params): Parameters) -> ApiResult {
+    let clusters = backend.complete().await?;
+    let listed = params.get("instances").map(String::as_str).unwrap_or_default();
     let names = listed.split(',').map(str::trim).filter(|name| !name.is_empty());
     let read =
         |name: &str| name.parse().or_else(|_| ServerAddr::new(name, MYSQL_PORT)).map_err(|error| error.to_string());
     let servers = names.map(read).collect::<Result<Vec<ServerAddr>, _>>()?;
     let now = clusters.iter().map(|cluster| cluster.seen_at).max().unwrap_or(Timestamp::MIN);
-    let until = now.checked_add(POOL).unwrap_or(Timestamp::MAX);
+    let until = now.checked_add(POOL_LIFETIME).unwrap_or(Timestamp::MAX);
     for cluster in &clusters {
         let own: Vec<_> = cluster.servers().filter(|addr| servers.contains(addr)).map(ToString::to_string).collect();
         if own.is_empty() && pools(cluster, Some(&pool)).next().is_none() {
@@ -113,13 +121,13 @@ async fn submit(State(world): State<World>, Path(pool): Path<String>, Query(aske
             registered.pools.extend(Some(entry.clone()).filter(|entry| !entry.servers.is_empty()));
             Ok(())
         };
-        world.register(&cluster.key, Box::new(change)).await?;
+        backend.register(&cluster.key, Box::new(change)).await?;
     }
-    let strangers = servers.iter().filter(|addr| cluster::of_server(&clusters, addr).is_none());
-    let strangers: Vec<_> = strangers.map(ToString::to_string).collect();
-    let message = match strangers.as_slice() {
+    let unknown = servers.iter().filter(|addr| cluster::of_server(&clusters, addr).is_none());
+    let unknown: Vec<_> = unknown.map(ToString::to_string).collect();
+    let message = match unknown.as_slice() {
         [] => format!("Applied {pool} pool instances"),
-        _ => format!("Applied {pool} pool instances, without {}: they belong to no cluster", strangers.join(", ")),
+        _ => format!("Applied {pool} pool instances, without {}: they belong to no cluster", unknown.join(", ")),
     };
-    Ok(done(message, pool))
+    Ok(success(message, pool))
 }

@@ -44,7 +44,7 @@ pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Resul
         can_take_over(cluster, expected)?;
     }
     let candidates = if expected.is_some() { expected.as_slice() } else { &replicas[..] };
-    stays_in_place(cluster, primary, candidates).map_err(|reason| {
+    check_placement(cluster, primary, candidates).map_err(|reason| {
         format!("GracefulMasterTakeover: Recovery attempted yet no replica promoted; err={reason}")
     })?;
     for sibling in replicas.iter().filter(|addr| Some(*addr) != expected.as_ref() && !has_downtime(cluster, addr)) {
@@ -63,7 +63,7 @@ pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Resul
 /// Checks `force-master-failover`.
 pub(super) fn force_failover(cluster: &Cluster) -> Result<(), String> {
     let primary = only_primary(cluster)?;
-    stays_in_place(cluster, primary, &direct_replicas(cluster, primary))
+    check_placement(cluster, primary, &direct_replicas(cluster, primary))
 }
 
 /// Checks `force-master-takeover`, and returns the target.
@@ -72,7 +72,7 @@ pub(super) fn force_takeover(cluster: &Cluster, to: &str) -> Result<ServerAddr, 
     let target = to.parse().ok().filter(|addr: &ServerAddr| snapshot.servers.contains_key(addr));
     let target = target.ok_or_else(|| format!("Instance not found: {to}"))?;
     let primary = cluster.head().ok_or_else(|| no_primary(cluster))?;
-    let writable = |addr: &ServerAddr| snapshot.last(addr).is_none_or(|seen| !seen.settings.closed());
+    let writable = |addr: &ServerAddr| snapshot.last(addr).is_none_or(|probe| !probe.settings.closed());
     if !writable(primary) || topology.co_primary(primary).is_some_and(writable) {
         return Err(format!("{}: it must have exactly one writable master", no_primary(cluster)));
     }
@@ -83,12 +83,16 @@ pub(super) fn force_takeover(cluster: &Cluster, to: &str) -> Result<ServerAddr, 
             "You may only promote a direct child of the master {primary}. The master of {target} is {source}."
         ));
     }
-    stays_in_place(cluster, primary, std::slice::from_ref(&target))?;
+    check_placement(cluster, primary, std::slice::from_ref(&target))?;
     Ok(target)
 }
 
 /// Fails if `promotion.within` excludes all `candidates` from replacing `primary`.
-pub(super) fn stays_in_place(cluster: &Cluster, primary: &ServerAddr, candidates: &[ServerAddr]) -> Result<(), String> {
+pub(super) fn check_placement(
+    cluster: &Cluster,
+    primary: &ServerAddr,
+    candidates: &[ServerAddr],
+) -> Result<(), String> {
     let (snapshot, policy) = (&cluster.picture.snapshot, &cluster.picture.policy);
     let (setting, field) = match policy.promotion.within {
         Within::Anywhere => return Ok(()),
@@ -128,14 +132,14 @@ fn only_primary(cluster: &Cluster) -> Result<&ServerAddr, String> {
 
 /// Fails if the target of a graceful takeover must not be promoted, or lags.
 fn can_take_over(cluster: &Cluster, target: &ServerAddr) -> Result<(), String> {
-    let Some(seen) = cluster.picture.snapshot.last(target) else { return Ok(()) };
-    if rule_of(target, seen, &cluster.picture.policy) == PromotionRule::MustNot {
+    let Some(probe) = cluster.picture.snapshot.last(target) else { return Ok(()) };
+    if rule_of(target, probe, &cluster.picture.policy) == PromotionRule::MustNot {
         return Err(format!(
             "GracefulMasterTakeover: designated instance {target} cannot be promoted due to promotion rule"
         ));
     }
     let mut lags =
-        seen.channels.iter().map(|channel| channel.seconds_behind.unwrap_or_default().abs_diff(channel.delay_s));
+        probe.channels.iter().map(|channel| channel.seconds_behind.unwrap_or_default().abs_diff(channel.delay_s));
     if lags.any(|lag_s| lag_s > LAG_MAX_S) {
         return Err(format!("Desginated instance {target} seems to be lagging too much for this operation. Aborting."));
     }
@@ -146,12 +150,12 @@ fn can_take_over(cluster: &Cluster, target: &ServerAddr) -> Result<(), String> {
 /// alone does not count, because it locks the server instead.
 fn has_downtime(cluster: &Cluster, addr: &ServerAddr) -> bool {
     let name = addr.to_string();
-    let registered = cluster.registered.downtimes.iter().any(|rest| rest.server == name);
+    let registered = cluster.registered.downtimes.iter().any(|window| window.server == name);
     registered || is_downtimed(cluster, addr) && !is_locked(cluster, addr)
 }
 
 fn is_locked(cluster: &Cluster, addr: &ServerAddr) -> bool {
-    cluster.registered.maintenance.iter().any(|rest| rest.server == addr.to_string())
+    cluster.registered.maintenance.iter().any(|window| window.server == addr.to_string())
 }
 
 /// Returns the reason why orchestrator could not move `sibling` below `target`, if any.
@@ -160,7 +164,7 @@ fn immovable(cluster: &Cluster, sibling: &ServerAddr, target: Option<&ServerAddr
     match answering(sibling) {
         None => Some("does not answer"),
         Some(_) if is_locked(cluster, sibling) => Some("is under maintenance"),
-        Some(seen) => incompatible(seen, target.and_then(answering)?),
+        Some(probe) => incompatible(probe, target.and_then(answering)?),
     }
 }
 

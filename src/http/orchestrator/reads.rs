@@ -9,13 +9,12 @@ use axum::{
 use serde::Serialize;
 
 use super::{
-    Answer, Parameters, World,
+    ApiResult, Backend, Parameters,
     analysis::{self, Entry},
     cluster::{Cluster, ClusterInfo, Key},
-    done,
     fields::{Check, Instance},
     instance::{check, instance},
-    meant, names,
+    names, select_clusters, success,
     table::Table,
     tree::{self, Layout},
 };
@@ -28,41 +27,45 @@ pub(super) fn routes() -> Table {
         ("topology-tabulated", Layout::Tabulated, "The same in columns"),
         ("topology-tags", Layout::Tags, "The same with the tags of each server"),
     ] {
-        let by_hint = get(move |world, hint: Path<String>| text(world, hint.0, layout));
-        let by_server = get(move |world, server: Path<(String, String)>| text(world, named(&server.0), layout));
+        let by_hint = get(move |backend, hint: Path<String>| text(backend, hint.0, layout));
+        let by_server = get(move |backend, server: Path<(String, String)>| text(backend, named(&server.0), layout));
         table = table.wrapped::<String>(&format!("/{name}/{{hint}}"), about, by_hint).wrapped::<String>(
             &format!("/{name}/{{host}}/{{port}}"),
             about,
             by_server,
         );
     }
-    table.merge(servers()).merge(clusters()).merge(wrong())
+    table.merge(servers()).merge(clusters()).merge(analysis_routes())
 }
 
 fn servers() -> Table {
     let matching = "Servers of which some name has a text";
-    let (rested, troubled) = ("Servers that are left alone for a while", "Servers with a problem");
+    let (downtimed_summary, problems_summary) = ("Servers that are left alone for a while", "Servers with a problem");
     Table::default()
         .plain::<Instance>("/instance/{host}/{port}", "A server", get(one))
         .plain::<Vec<Instance>>("/instance-replicas/{host}/{port}", "The replicas of a server", get(replicas))
-        .plain::<Vec<Instance>>("/all-instances", "All servers", get(|world| found(world, String::new())))
+        .plain::<Vec<Instance>>("/all-instances", "All servers", get(|backend| found(backend, String::new())))
         .plain::<Vec<Instance>>(
             "/search?s",
             matching,
-            get(|world, Query(asked): Parameters| found(world, asked.get("s").cloned().unwrap_or_default())),
+            get(|backend, Query(params): Parameters| found(backend, params.get("s").cloned().unwrap_or_default())),
         )
-        .plain::<Vec<Instance>>("/search/{text}", matching, get(|world, Path(text): Path<String>| found(world, text)))
-        .plain::<Vec<Instance>>("/downtimed", rested, get(|world| downtimed(world, None)))
+        .plain::<Vec<Instance>>(
+            "/search/{text}",
+            matching,
+            get(|backend, Path(text): Path<String>| found(backend, text)),
+        )
+        .plain::<Vec<Instance>>("/downtimed", downtimed_summary, get(|backend| downtimed(backend, None)))
         .plain::<Vec<Instance>>(
             "/downtimed/{hint}",
-            rested,
-            get(|world, Path(hint): Path<String>| downtimed(world, Some(hint))),
+            downtimed_summary,
+            get(|backend, Path(hint): Path<String>| downtimed(backend, Some(hint))),
         )
-        .plain::<Vec<Instance>>("/problems", troubled, get(|world| problems(world, None)))
+        .plain::<Vec<Instance>>("/problems", problems_summary, get(|backend| problems(backend, None)))
         .plain::<Vec<Instance>>(
             "/problems/{hint}",
-            troubled,
-            get(|world, Path(hint): Path<String>| problems(world, Some(hint))),
+            problems_summary,
+            get(|backend, Path(hint): Path<String>| problems(backend, Some(hint))),
         )
         .wrapped::<Key>("/resolve/{host}/{port}", "The server that a name means, if it answers", get(resolve))
         .wrapped::<Vec<String>>(
@@ -74,42 +77,46 @@ fn servers() -> Table {
 
 fn clusters() -> Table {
     let by_server = |Path(server): Path<(String, String)>| named(&server);
-    let by_hint = || get(|world, Path(hint): Path<String>| of(world, hint, members));
-    let info = || get(|world, Path(hint): Path<String>| of(world, hint, Cluster::info));
+    let by_hint = || get(|backend, Path(hint): Path<String>| of(backend, hint, members));
+    let info = || get(|backend, Path(hint): Path<String>| of(backend, hint, Cluster::info));
     let (servers, about) = ("The servers of a cluster", "A cluster");
     Table::default()
-        .plain::<Vec<String>>("/clusters", "All clusters by name", get(|world| all(world, |cluster| cluster.name())))
-        .plain::<Vec<ClusterInfo>>("/clusters-info", "All clusters", get(|world| all(world, Cluster::info)))
+        .plain::<Vec<String>>(
+            "/clusters",
+            "All clusters by name",
+            get(|backend| all(backend, |cluster| cluster.name())),
+        )
+        .plain::<Vec<ClusterInfo>>("/clusters-info", "All clusters", get(|backend| all(backend, Cluster::info)))
         .plain::<Vec<Instance>>("/masters", "The primaries that accept writes", get(masters))
         .plain::<Option<Instance>>(
             "/master/{hint}",
             "The primary of a cluster",
-            get(|world, Path(hint): Path<String>| of(world, hint, primary)),
+            get(|backend, Path(hint): Path<String>| of(backend, hint, primary)),
         )
         .plain::<Vec<Instance>>("/cluster/{hint}", servers, by_hint())
         .plain::<Vec<Instance>>("/cluster/alias/{hint}", servers, by_hint())
         .plain::<Vec<Instance>>(
             "/cluster/instance/{host}/{port}",
             servers,
-            get(move |world, path| of(world, by_server(path), members)),
+            get(move |backend, path| of(backend, by_server(path), members)),
         )
         .plain::<ClusterInfo>("/cluster-info/{hint}", about, info())
         .plain::<ClusterInfo>("/cluster-info/alias/{hint}", about, info())
         .plain::<Vec<Instance>>(
             "/cluster-osc-replicas/{hint}",
             "Replicas by which a schema change may judge how far behind all are",
-            get(|world, Path(hint): Path<String>| of(world, hint, checked_replicas)),
+            get(|backend, Path(hint): Path<String>| of(backend, hint, checked_replicas)),
         )
 }
 
-fn wrong() -> Table {
+fn analysis_routes() -> Table {
     let about = "What is wrong, by server";
     Table::default()
-        .wrapped::<Vec<Entry>>("/replication-analysis", about, get(|world| analyses(world, None)))
+        .wrapped::<Vec<Entry>>("/replication-analysis", about, get(|backend| analyses(backend, None)))
         .wrapped::<Vec<Entry>>(
             "/replication-analysis/{hint}",
             about,
-            get(|world, Path(hint): Path<String>| analyses(world, Some(hint))),
+            get(|backend, Path(hint): Path<String>| analyses(backend, Some(hint))),
         )
         .wrapped::<Vec<Entry>>("/replication-analysis/instance/{host}/{port}", about, get(analyses_of))
 }
@@ -126,15 +133,15 @@ fn instances<'a>(clusters: impl IntoIterator<Item = &'a Cluster>) -> Vec<Instanc
 }
 
 /// Responds with `what` for every cluster, sorted by cluster name.
-async fn all<T: Serialize>(State(world): State<World>, what: fn(&Cluster) -> T) -> Answer {
-    let mut clusters = world.complete().await?;
+async fn all<T: Serialize>(State(backend): State<Backend>, what: fn(&Cluster) -> T) -> ApiResult {
+    let mut clusters = backend.complete().await?;
     clusters.sort_by_cached_key(Cluster::name);
     Ok(Json(clusters.iter().map(what).collect::<Vec<_>>()).into_response())
 }
 
 /// Responds with `what` for the cluster that `hint` identifies.
-async fn of<T: Serialize>(State(world): State<World>, hint: String, what: fn(&Cluster) -> T) -> Answer {
-    Ok(Json(what(&names::find(&world, &hint).await?)).into_response())
+async fn of<T: Serialize>(State(backend): State<Backend>, hint: String, what: fn(&Cluster) -> T) -> ApiResult {
+    Ok(Json(what(&names::find(&backend, &hint).await?)).into_response())
 }
 
 fn members(cluster: &Cluster) -> Vec<Instance> {
@@ -152,28 +159,28 @@ fn checked_replicas(cluster: &Cluster) -> Vec<Instance> {
     replicas
 }
 
-async fn text(State(world): State<World>, hint: String, layout: Layout) -> Answer {
-    let cluster = names::find(&world, &hint).await?;
-    Ok(done(format!("Topology for cluster {}", cluster.name()), tree::text(&cluster, layout)))
+async fn text(State(backend): State<Backend>, hint: String, layout: Layout) -> ApiResult {
+    let cluster = names::find(&backend, &hint).await?;
+    Ok(success(format!("Topology for cluster {}", cluster.name()), tree::text(&cluster, layout)))
 }
 
-async fn one(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.about(&named(&server)).await?;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn one(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.about(&named(&server)).await?;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     Ok(Json(instance(cluster, &addr)).into_response())
 }
 
-async fn replicas(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.about(&named(&server)).await?;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn replicas(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.about(&named(&server)).await?;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let replicas = cluster.picture.topology().replicas(&addr).filter_map(|replica| instance(cluster, replica));
     Ok(Json(replicas.collect::<Vec<_>>()).into_response())
 }
 
 /// Responds with the servers whose address, alias, version or cluster name contains `text`, or whose `server_id` equals
 /// it. Servers closest to their primary come first.
-async fn found(State(world): State<World>, text: String) -> Answer {
-    let clusters = world.complete().await?;
+async fn found(State(backend): State<Backend>, text: String) -> ApiResult {
+    let clusters = backend.complete().await?;
     let text = text.trim().to_lowercase();
     let matches = |one: &Instance| {
         let identity = &one.identity;
@@ -191,29 +198,30 @@ async fn found(State(world): State<World>, text: String) -> Answer {
     Ok(Json(servers).into_response())
 }
 
-async fn downtimed(State(world): State<World>, hint: Option<String>) -> Answer {
-    some(world, hint, |check| check.is_downtimed).await
+async fn downtimed(State(backend): State<Backend>, hint: Option<String>) -> ApiResult {
+    some(backend, hint, |check| check.is_downtimed).await
 }
 
-async fn problems(State(world): State<World>, hint: Option<String>) -> Answer {
-    some(world, hint, |check| !check.problems.is_empty() && !check.is_downtimed).await
+async fn problems(State(backend): State<Backend>, hint: Option<String>) -> ApiResult {
+    some(backend, hint, |check| !check.problems.is_empty() && !check.is_downtimed).await
 }
 
-/// Responds with the servers that match `holds`, in one cluster or all, sorted by cluster and replication depth.
-async fn some(world: World, hint: Option<String>, holds: fn(&Check) -> bool) -> Answer {
+/// Responds with the servers that match `predicate`, in one cluster or all, sorted by cluster and replication depth.
+async fn some(backend: Backend, hint: Option<String>, predicate: fn(&Check) -> bool) -> ApiResult {
     let mut servers = Vec::new();
-    for cluster in &meant(&world, hint.as_deref()).await? {
+    for cluster in &select_clusters(&backend, hint.as_deref()).await? {
         // Most servers do not match, so build the full representation only for those that do.
-        let meant = cluster.picture.snapshot.servers.iter().filter(|(addr, state)| holds(&check(cluster, addr, state)));
-        servers.extend(meant.filter_map(|(addr, _)| instance(cluster, addr)));
+        let selected =
+            cluster.picture.snapshot.servers.iter().filter(|(addr, state)| predicate(&check(cluster, addr, state)));
+        servers.extend(selected.filter_map(|(addr, _)| instance(cluster, addr)));
     }
     servers.sort_by_cached_key(|one| (one.identity.cluster_name.clone(), one.replication.replication_depth));
     Ok(Json(servers).into_response())
 }
 
 /// Responds with the primary of each cluster, omitting read-only primaries.
-async fn masters(State(world): State<World>) -> Answer {
-    let clusters = world.complete().await?;
+async fn masters(State(backend): State<Backend>) -> ApiResult {
+    let clusters = backend.complete().await?;
     let mut masters: Vec<_> = clusters.iter().filter_map(primary).filter(|one| !one.identity.read_only).collect();
     masters.sort_by_cached_key(|one| one.identity.cluster_name.clone());
     Ok(Json(masters).into_response())
@@ -222,38 +230,38 @@ async fn masters(State(world): State<World>) -> Answer {
 /// Resolves a name to a known server and succeeds if something responds on the server's port. The result comes from the
 /// last probe. A test connection that closes before logging in would count toward `max_connect_errors`, until MySQL
 /// blocks the operator's host.
-async fn resolve(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.about(&named(&server)).await?;
-    let found = names::server(&world, &clusters, &server).await;
+async fn resolve(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.about(&named(&server)).await?;
+    let found = names::server(&backend, &clusters, &server).await;
     let (cluster, addr) = found.map_err(|unknown| format!("{unknown} (only servers that Baton knows are resolved)"))?;
     match cluster.picture.snapshot.servers.get(&addr).map(ServerState::reach) {
         Some(Reach::Failing(failure)) if !failure.kind.alive() => Err(format!("{addr}: {}", failure.shown()).into()),
         Some(Reach::Unknown) | None => Err(format!("{addr} was not looked at yet").into()),
-        Some(_) => Ok(done(format!("Instance resolved as {addr}"), Key::from(&addr))),
+        Some(_) => Ok(success(format!("Instance resolved as {addr}"), Key::from(&addr))),
     }
 }
 
-async fn errant(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.about(&named(&server)).await?;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn errant(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.about(&named(&server)).await?;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let state = cluster.picture.snapshot.servers.get(&addr);
-    let extra = state.map(|state| state.errant.clone()).filter(|extra| !extra.is_empty());
-    let extra = extra.ok_or_else(|| format!("locate-errant-gtid: no errant-gtid on {addr}"))?;
-    let found = world.locate(&cluster.key, addr, extra).await?;
-    Ok(done(format!("{} binary logs have errant transactions", found.len()), found))
+    let gtids = state.map(|state| state.errant.clone()).filter(|gtids| !gtids.is_empty());
+    let gtids = gtids.ok_or_else(|| format!("locate-errant-gtid: no errant-gtid on {addr}"))?;
+    let found = backend.locate(&cluster.key, addr, gtids).await?;
+    Ok(success(format!("{} binary logs have errant transactions", found.len()), found))
 }
 
-async fn analyses(State(world): State<World>, hint: Option<String>) -> Answer {
-    let clusters = meant(&world, hint.as_deref()).await?;
+async fn analyses(State(backend): State<Backend>, hint: Option<String>) -> ApiResult {
+    let clusters = select_clusters(&backend, hint.as_deref()).await?;
     let entries: Vec<_> = clusters.iter().flat_map(analysis::entries).collect();
-    Ok(done("Analysis", entries))
+    Ok(success("Analysis", entries))
 }
 
 /// Responds with the analysis of one server.
-async fn analyses_of(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
-    let clusters = world.about(&named(&server)).await?;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn analyses_of(State(backend): State<Backend>, Path(server): Path<(String, String)>) -> ApiResult {
+    let clusters = backend.about(&named(&server)).await?;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let (server, mut entries) = (Key::from(&addr), analysis::entries(cluster));
     entries.retain(|entry| entry.analyzed_instance_key == server);
-    Ok(done("Analysis", entries))
+    Ok(success("Analysis", entries))
 }

@@ -7,10 +7,10 @@ use axum::{
 };
 
 use super::{
-    Answer, Parameters, World,
+    ApiResult, Backend, Parameters,
     acts::{self, Wish, forced},
     cluster::{self, Key},
-    done, preconditions, recovery,
+    preconditions, recovery, success,
     table::Table,
 };
 use crate::{
@@ -32,13 +32,15 @@ pub(super) fn routes() -> Table {
             .wrapped::<Option<Key>>(
                 &format!("/{name}/{{host}}/{{port}}?skipProcesses"),
                 about,
-                get(move |world, server: Path<(String, String)>, asked| recover(world, asked, server.0, None, lite)),
+                get(move |backend, server: Path<(String, String)>, params| {
+                    recover(backend, params, server.0, None, lite)
+                }),
             )
             .wrapped::<Option<Key>>(
                 &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}?skipProcesses"),
                 about,
-                get(move |world, Path((host, port, to, to_port)): Path<(String, String, String, String)>, asked| {
-                    recover(world, asked, (host, port), Some((to, to_port)), lite)
+                get(move |backend, Path((host, port, to, to_port)): Path<(String, String, String, String)>, params| {
+                    recover(backend, params, (host, port), Some((to, to_port)), lite)
                 }),
             );
     }
@@ -47,41 +49,41 @@ pub(super) fn routes() -> Table {
 
 /// Recovers from a server's failure and responds with the server that replaced it.
 async fn recover(
-    State(world): State<World>,
-    Query(asked): Parameters,
+    State(backend): State<Backend>,
+    Query(params): Parameters,
     server: (String, String),
     to: Option<(String, String)>,
     lite: bool,
-) -> Answer {
-    let clusters = world.all().await;
+) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let to = to.map(|to| cluster::server(&clusters, &to).map(|(_, addr)| addr)).transpose()?;
     let is_primary = cluster.head() == Some(&addr);
     // orchestrator recovers only from failures that it knows, and never replaces a primary that is merely unreachable.
-    let serious = |one: &Analysis| {
+    let needs_recovery = |one: &Analysis| {
         let row = one.code.row();
         let recoverable = row.act == Act::Failover || row.act == Act::Repair && !is_primary;
         one.server == addr && row.orchestrator.is_some() && recoverable
     };
     let found = analysis::analyse(&cluster.picture.snapshot, &cluster.picture.policy);
-    let Some(failure) = found.iter().find(|one| serious(one)) else {
+    let Some(failure) = found.iter().find(|one| needs_recovery(one)) else {
         return Err(format!("Recovery not attempted: {addr} has no failure that a recovery would fix").into());
     };
     if !is_primary {
-        let wish = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
-        world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
-        let heir = to.as_ref().or_else(|| cluster.head());
-        return Ok(done(format!("{addr} has no replicas any more"), heir.map(Key::from)));
+        let spec = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
+        backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
+        let successor = to.as_ref().or_else(|| cluster.head());
+        return Ok(success(format!("{addr} has no replicas any more"), successor.map(Key::from)));
     }
     let candidates = to.clone().map_or_else(|| preconditions::direct_replicas(cluster, &addr), |to| vec![to]);
-    preconditions::stays_in_place(cluster, &addr, &candidates)?;
-    let mut wish = forced(cluster, to.as_ref().map(ServerAddr::to_string));
-    wish.cause.server = Some(addr.to_string());
+    preconditions::check_placement(cluster, &addr, &candidates)?;
+    let mut spec = forced(cluster, to.as_ref().map(ServerAddr::to_string));
+    spec.cause.server = Some(addr.to_string());
     // Put the requester first, so that truncation does not remove it. A server name alone can fill the field.
-    let reason = format!("{}: {} of {addr}", acts::asked(), failure.code.name());
-    wish.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
-    wish.skip_hooks = lite || asked.get("skipProcesses").is_some_and(|skips| skips == "true");
-    let record = world.ask(&cluster.key, Wish::Failover(Box::new(wish))).await?;
+    let reason = format!("{}: {} of {addr}", acts::requester_reason(), failure.code.name());
+    spec.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
+    spec.skip_hooks = lite || params.get("skipProcesses").is_some_and(|skips| skips == "true");
+    let record = backend.ask(&cluster.key, Wish::Failover(Box::new(spec))).await?;
     let successor = record.and_then(|record| recovery::recovery(cluster, &record).successor_key);
-    Ok(done("Recovery executed", successor))
+    Ok(success("Recovery executed", successor))
 }

@@ -77,13 +77,13 @@ pub(super) fn key(server: &str) -> Option<Key> {
 /// Returns the numeric ID by which orchestrator's clients identify a recovery.
 #[must_use]
 pub fn id(record: &MysqlFailover) -> u64 {
-    let made = record.metadata.creation_timestamp.as_ref().map(|time| time.0);
-    number(made, record.metadata.uid.as_deref())
+    let created = record.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    number(created, record.metadata.uid.as_deref())
 }
 
 /// Derives a numeric ID from an object's creation time and UID. Objects created in a later second get higher IDs.
-pub(super) fn number(made: Option<Timestamp>, uid: Option<&str>) -> u64 {
-    let second = made.and_then(|made| u64::try_from(made.as_second()).ok()).unwrap_or_default();
+pub(super) fn number(created: Option<Timestamp>, uid: Option<&str>) -> u64 {
+    let second = created.and_then(|created| u64::try_from(created.as_second()).ok()).unwrap_or_default();
     let digits = uid.and_then(|uid| u64::from_str_radix(uid.get(..UID_DIGITS)?, 16).ok());
     (second << (4 * UID_DIGITS)) | digits.unwrap_or_default()
 }
@@ -124,24 +124,24 @@ pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
     let lost_primary = record.spec.role == LostRole::Primary;
     let (id, began) = (id(record), record.began());
     let ended = status.timings.as_ref().and_then(|timings| timings.completed).filter(|_| finished);
-    let judged: Vec<_> = status.candidates.iter().filter_map(|judged| key(&judged.server)).collect();
+    let candidates: Vec<_> = status.candidates.iter().filter_map(|candidate| key(&candidate.server)).collect();
     let failed = status.steps.iter().filter(|step| step.outcome == StepOutcome::Failed);
     let failed =
         failed.map(|step| format!("{} on {}: {}", step.step, step.server, step.reason.clone().unwrap_or_default()));
     let successor = status.new_primary.as_deref().filter(|_| promoted);
     let successor = successor.and_then(|server| server.parse::<ServerAddr>().ok());
-    let seen = successor.as_ref().and_then(|addr| cluster.picture.snapshot.last(addr));
+    let probe = successor.as_ref().and_then(|addr| cluster.picture.snapshot.last(addr));
     Recovery {
         id,
         uid: uid(record).to_owned(),
-        analysis_entry: failure(cluster, record, &judged),
+        analysis_entry: failure(cluster, record, &candidates),
         successor_key: successor.as_ref().map(Key::from),
-        successor_alias: seen.and_then(|seen| seen.facts.server_alias.clone()).unwrap_or_default(),
+        successor_alias: probe.and_then(|probe| probe.facts.server_alias.clone()).unwrap_or_default(),
         successor_binlog_coordinates: None,
         is_active: !finished,
         is_successful: promoted,
         lost_replicas: status.lost_replicas.iter().filter_map(|server| key(server)).collect(),
-        participating_instance_keys: judged,
+        participating_instance_keys: candidates,
         all_errors: status.message.clone().into_iter().chain(failed).filter(|text| !text.is_empty()).collect(),
         recovery_start_timestamp: began.map(rfc3339_stamp).unwrap_or_default(),
         recovery_end_timestamp: began.zip(ended).map(|(began, ms)| rfc3339_stamp(later(began, ms))).unwrap_or_default(),
@@ -161,7 +161,7 @@ pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
 
 /// Builds the analysis entry for the failure that caused a recovery. The cluster is named after the failed server,
 /// which for a failover is the name that the cluster had before.
-fn failure(cluster: &Cluster, record: &MysqlFailover, judged: &[Key]) -> Entry {
+fn failure(cluster: &Cluster, record: &MysqlFailover, candidates: &[Key]) -> Entry {
     let lost = lost(record).unwrap_or_default().to_owned();
     let server = key(&lost).unwrap_or_default();
     let mut details = cluster.info();
@@ -169,7 +169,7 @@ fn failure(cluster: &Cluster, record: &MysqlFailover, judged: &[Key]) -> Entry {
     let cause = &record.spec.cause;
     let what = (analysis_name(&cause.analysis), cause.reason.clone().unwrap_or_default());
     // The candidates for replacing a primary are its replicas.
-    let replicas = (record.spec.role == LostRole::Primary).then(|| judged.to_vec());
+    let replicas = (record.spec.role == LostRole::Primary).then(|| candidates.to_vec());
     Entry::past(server, details, what, record.began().map(stamp).unwrap_or_default(), replicas)
 }
 

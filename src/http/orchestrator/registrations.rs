@@ -14,11 +14,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{
-    Answer, Parameters, World,
+    ApiResult, Backend, Parameters,
     cluster::{self, Cluster, Key},
-    done,
     instance::{RULES, between_s, instance, stamp},
-    names,
+    names, success,
     table::Table,
 };
 use crate::{
@@ -30,9 +29,9 @@ use crate::{
 };
 
 /// Default duration of a downtime or maintenance.
-const REST: SignedDuration = SignedDuration::from_mins(10);
+const DEFAULT_DURATION: SignedDuration = SignedDuration::from_mins(10);
 /// Lifetime of a registered promotion rule.
-const RULE: SignedDuration = SignedDuration::from_hours(1);
+const RULE_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 /// Width of a generated ID, in bits. It is small enough for every JSON parser to represent exactly.
 const ID_BITS: u32 = 48;
 
@@ -58,22 +57,26 @@ impl Kind {
 
 pub(super) fn routes() -> Table {
     let downtime =
-        |world, Path((host, port, owner, reason, length)): Path<(String, String, String, String, String)>| {
-            begin(world, Kind::Downtime, (host, port), (owner, reason), Some(length))
+        |backend, Path((host, port, owner, reason, length)): Path<(String, String, String, String, String)>| {
+            begin(backend, Kind::Downtime, (host, port), (owner, reason), Some(length))
         };
     let begins = |kind| {
-        get(move |world, Path((host, port, owner, reason)): Path<(String, String, String, String)>| {
-            begin(world, kind, (host, port), (owner, reason), None)
+        get(move |backend, Path((host, port, owner, reason)): Path<(String, String, String, String)>| {
+            begin(backend, kind, (host, port), (owner, reason), None)
         })
     };
-    let ends = |kind| get(move |world, Path(server): Path<Server>| end(world, kind, server));
-    let alone = "Leaves a server alone, whatever happens to it";
-    let works = "Says that somebody works on a server, and nobody else is to";
+    let ends = |kind| get(move |backend, Path(server): Path<Server>| end(backend, kind, server));
+    let downtime_summary = "Leaves a server alone, whatever happens to it";
+    let maintenance_summary = "Says that somebody works on a server, and nobody else is to";
     Table::default()
-        .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}", alone, begins(Kind::Downtime))
-        .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}/{length}", alone, get(downtime))
+        .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}", downtime_summary, begins(Kind::Downtime))
+        .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}/{length}", downtime_summary, get(downtime))
         .wrapped::<Key>("/end-downtime/{host}/{port}", "Ends that", ends(Kind::Downtime))
-        .wrapped::<Key>("/begin-maintenance/{host}/{port}/{owner}/{reason}", works, begins(Kind::Maintenance))
+        .wrapped::<Key>(
+            "/begin-maintenance/{host}/{port}/{owner}/{reason}",
+            maintenance_summary,
+            begins(Kind::Maintenance),
+        )
         .wrapped::<Key>("/end-maintenance/{host}/{port}", "Ends that", ends(Kind::Maintenance))
         .wrapped::<Key>("/end-maintenance/{id}", "Ends the maintenance with a number", get(end_by_id))
         .wrapped::<Option<Key>>(
@@ -105,48 +108,48 @@ fn after(now: Timestamp, length: SignedDuration) -> Timestamp {
 }
 
 async fn begin(
-    State(world): State<World>,
+    State(backend): State<Backend>,
     kind: Kind,
     server: Server,
     (owner, reason): (String, String),
-    lasts: Option<String>,
-) -> Answer {
-    let lasts = lasts.as_deref().map_or(Ok(REST), length)?;
-    let clusters = world.all().await;
+    duration: Option<String>,
+) -> ApiResult {
+    let duration = duration.as_deref().map_or(Ok(DEFAULT_DURATION), length)?;
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
-    let until = after(cluster.seen_at, lasts);
+    let until = after(cluster.seen_at, duration);
     // orchestrator-client appends a newline to both values. Trim it, so that the same owner matches when using another
     // client.
     let [owner, reason] = [owner, reason].map(|text| text.trim().to_owned());
     let entry = Rest::new(addr.to_string(), cluster.seen_at, until, owner, reason);
     let change = move |registered: &mut MysqlRegistrationSpec| {
-        let rests = kind.of(registered);
-        let other = rests.iter().find(|rest| rest.server == entry.server && rest.owner != entry.owner);
+        let windows = kind.of(registered);
+        let other = windows.iter().find(|window| window.server == entry.server && window.owner != entry.owner);
         if let Some(other) = other.filter(|_| kind == Kind::Maintenance) {
             return Err(format!("{} is under maintenance by {}: {}", other.server, other.owner, other.reason));
         }
-        rests.retain(|rest| rest.server != entry.server);
-        rests.push(entry.clone());
+        windows.retain(|window| window.server != entry.server);
+        windows.push(entry.clone());
         Ok(())
     };
-    world.register(&cluster.key, Box::new(change)).await?;
-    Ok(done(format!("{addr} is left alone until {}", stamp(until)), Key::from(&addr)))
+    backend.register(&cluster.key, Box::new(change)).await?;
+    Ok(success(format!("{addr} is left alone until {}", stamp(until)), Key::from(&addr)))
 }
 
-async fn end(State(world): State<World>, kind: Kind, server: Server) -> Answer {
-    let clusters = world.all().await;
+async fn end(State(backend): State<Backend>, kind: Kind, server: Server) -> ApiResult {
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
-    end_of(&world, cluster, kind, &addr).await
+    end_of(&backend, cluster, kind, &addr).await
 }
 
-async fn end_of(world: &World, cluster: &Cluster, kind: Kind, addr: &ServerAddr) -> Answer {
+async fn end_of(backend: &Backend, cluster: &Cluster, kind: Kind, addr: &ServerAddr) -> ApiResult {
     let server = addr.to_string();
     let change = move |registered: &mut MysqlRegistrationSpec| {
-        kind.of(registered).retain(|rest| rest.server != server);
+        kind.of(registered).retain(|window| window.server != server);
         Ok(())
     };
-    world.register(&cluster.key, Box::new(change)).await?;
-    Ok(done(format!("{kind:?} of {addr} has ended"), Key::from(addr)))
+    backend.register(&cluster.key, Box::new(change)).await?;
+    Ok(success(format!("{kind:?} of {addr} has ended"), Key::from(addr)))
 }
 
 /// An active maintenance of a server, as returned by `maintenance`.
@@ -170,58 +173,61 @@ pub(super) fn number(of: &impl Hash) -> u64 {
 }
 
 /// Returns the numeric ID by which clients identify a maintenance.
-fn id(cluster: &Cluster, rest: &Rest) -> u64 {
-    number(&(&cluster.key.namespace, &cluster.key.name, &rest.server, rest.since.0.as_second()))
+fn id(cluster: &Cluster, window: &Rest) -> u64 {
+    number(&(&cluster.key.namespace, &cluster.key.name, &window.server, window.since.0.as_second()))
 }
 
 fn under_maintenance(clusters: &[Cluster]) -> impl Iterator<Item = (&Cluster, ServerAddr, &Rest)> {
     let all =
-        clusters.iter().flat_map(|cluster| cluster.registered.maintenance.iter().map(move |rest| (cluster, rest)));
-    all.filter_map(|(cluster, rest)| Some((cluster, rest.server.parse().ok()?, rest)))
+        clusters.iter().flat_map(|cluster| cluster.registered.maintenance.iter().map(move |window| (cluster, window)));
+    all.filter_map(|(cluster, window)| Some((cluster, window.server.parse().ok()?, window)))
 }
 
-async fn maintenance(State(world): State<World>) -> Answer {
-    let clusters = world.complete().await?;
-    let told = |(cluster, addr, rest): (&Cluster, ServerAddr, &Rest)| Maintenance {
-        maintenance_id: id(cluster, rest),
+async fn maintenance(State(backend): State<Backend>) -> ApiResult {
+    let clusters = backend.complete().await?;
+    let describe = |(cluster, addr, window): (&Cluster, ServerAddr, &Rest)| Maintenance {
+        maintenance_id: id(cluster, window),
         key: Key::from(&addr),
-        begin_timestamp: stamp(rest.since.0),
-        seconds_elapsed: between_s(rest.since.0, cluster.seen_at),
+        begin_timestamp: stamp(window.since.0),
+        seconds_elapsed: between_s(window.since.0, cluster.seen_at),
         is_active: true,
-        owner: rest.owner.clone(),
-        reason: rest.reason.clone(),
+        owner: window.owner.clone(),
+        reason: window.reason.clone(),
     };
-    Ok(Json(under_maintenance(&clusters).map(told).collect::<Vec<_>>()).into_response())
+    Ok(Json(under_maintenance(&clusters).map(describe).collect::<Vec<_>>()).into_response())
 }
 
-async fn end_by_id(State(world): State<World>, Path(wanted): Path<u64>) -> Answer {
-    let clusters = world.all().await;
-    let found = under_maintenance(&clusters).find(|(cluster, _, rest)| id(cluster, rest) == wanted);
+async fn end_by_id(State(backend): State<Backend>, Path(wanted): Path<u64>) -> ApiResult {
+    let clusters = backend.all().await;
+    let found = under_maintenance(&clusters).find(|(cluster, _, window)| id(cluster, window) == wanted);
     let (cluster, addr, _) = found.ok_or_else(|| format!("no maintenance has the number {wanted}"))?;
-    end_of(&world, cluster, Kind::Maintenance, &addr).await
+    end_of(&backend, cluster, Kind::Maintenance, &addr).await
 }
 
-async fn in_maintenance(State(world): State<World>, Path(server): Path<Server>) -> Answer {
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
-    let rests = cluster.registered.maintenance.iter().any(|rest| rest.server == addr.to_string());
-    Ok(done(rests.to_string(), rests.then(|| Key::from(&addr))))
+async fn in_maintenance(State(backend): State<Backend>, Path(server): Path<Server>) -> ApiResult {
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
+    let active = cluster.registered.maintenance.iter().any(|window| window.server == addr.to_string());
+    Ok(success(active.to_string(), active.then(|| Key::from(&addr))))
 }
 
-async fn candidate(State(world): State<World>, Path((host, port, rule)): Path<(String, String, String)>) -> Answer {
+async fn candidate(
+    State(backend): State<Backend>,
+    Path((host, port, rule)): Path<(String, String, String)>,
+) -> ApiResult {
     let named = RULES.iter().find(|(_, _, name)| *name == rule);
     let known = || RULES.map(|(_, _, name)| name).join(", ");
     let (rule, ..) = named.ok_or_else(|| format!("{rule:?} is no promotion rule: {}", known()))?;
-    let clusters = world.all().await;
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &(host, port))?;
-    let entry = Candidate::new(addr.to_string(), *rule, after(cluster.seen_at, RULE));
+    let entry = Candidate::new(addr.to_string(), *rule, after(cluster.seen_at, RULE_LIFETIME));
     let change = move |registered: &mut MysqlRegistrationSpec| {
         registered.candidates.retain(|one| one.server != entry.server);
         registered.candidates.push(entry.clone());
         Ok(())
     };
-    world.register(&cluster.key, Box::new(change)).await?;
-    Ok(done("Registered candidate", Key::from(&addr)))
+    backend.register(&cluster.key, Box::new(change)).await?;
+    Ok(success("Registered candidate", Key::from(&addr)))
 }
 
 /// Promotion rule of a server, as returned by `bulk-promotion-rules`.
@@ -236,15 +242,15 @@ struct Rule {
 }
 
 /// Responds with the effective promotion rule of every server, whether it was registered or configured.
-async fn rules(State(world): State<World>) -> Answer {
-    let clusters = world.complete().await?;
+async fn rules(State(backend): State<Backend>) -> ApiResult {
+    let clusters = backend.complete().await?;
     let rule = |(cluster, addr): (&Cluster, &ServerAddr)| {
         let registered = cluster.registered.candidates.iter().find(|one| one.server == addr.to_string());
         Some(Rule {
             hostname: addr.host().to_owned(),
             port: addr.port(),
             promotion_rule: instance(cluster, addr)?.check.promotion_rule,
-            last_suggested_string: registered.map(|one| stamp(one.until.0 - RULE)).unwrap_or_default(),
+            last_suggested_string: registered.map(|one| stamp(one.until.0 - RULE_LIFETIME)).unwrap_or_default(),
             promotion_rule_expiry: registered.map(|one| stamp(one.until.0)).unwrap_or_default(),
         })
     };
@@ -253,10 +259,10 @@ async fn rules(State(world): State<World>) -> Answer {
 }
 
 /// Sets the alias of a cluster, or removes it if the new alias is empty.
-async fn alias(State(world): State<World>, Path(hint): Path<String>, Query(asked): Parameters) -> Answer {
-    let cluster = names::exactly(&world, &hint).await?;
-    let clusters = world.complete().await?;
-    let alias = asked.get("alias").map(|alias| alias.trim().to_owned()).filter(|alias| !alias.is_empty());
+async fn alias(State(backend): State<Backend>, Path(hint): Path<String>, Query(params): Parameters) -> ApiResult {
+    let cluster = names::find_exact(&backend, &hint).await?;
+    let clusters = backend.complete().await?;
+    let alias = params.get("alias").map(|alias| alias.trim().to_owned()).filter(|alias| !alias.is_empty());
     let taken = |other: &&Cluster| alias.as_ref().is_some_and(|alias| other.is_called(alias));
     if let Some(other) = clusters.iter().filter(|other| other.key != cluster.key).find(taken) {
         return Err(format!("the cluster {} has that name", other.key).into());
@@ -269,8 +275,8 @@ async fn alias(State(world): State<World>, Path(hint): Path<String>, Query(asked
         registered.alias.clone_from(&alias);
         Ok(())
     };
-    world.register(&cluster.key, Box::new(change)).await?;
-    Ok(done(message, cluster.name()))
+    backend.register(&cluster.key, Box::new(change)).await?;
+    Ok(success(message, cluster.name()))
 }
 
 #[cfg(test)]

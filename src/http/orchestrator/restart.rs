@@ -6,7 +6,7 @@ use axum::{
     routing::get,
 };
 
-use super::{Answer, Parameters, World, done, names, table::Table};
+use super::{ApiResult, Backend, Parameters, names, success, table::Table};
 use crate::core::{
     observation::{Observation, Receiver},
     version::Flavor,
@@ -21,31 +21,31 @@ pub(super) fn routes() -> Table {
 }
 
 async fn statements(
-    State(world): State<World>,
+    State(backend): State<Backend>,
     Path(server): Path<(String, String)>,
-    Query(asked): Parameters,
-) -> Answer {
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+    Query(params): Parameters,
+) -> ApiResult {
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let state = cluster.picture.snapshot.servers.get(&addr);
-    let seen = state.and_then(|state| state.answering()).ok_or_else(|| format!("{addr} does not answer"))?;
-    if seen.channels.len() > 1 {
+    let probe = state.and_then(|state| state.answering()).ok_or_else(|| format!("{addr} does not answer"))?;
+    if probe.channels.len() > 1 {
         return Err(format!("{addr} replicates from several servers: stop and start each of its channels").into());
     }
-    let query = asked.get("q").map(String::as_str).unwrap_or_default();
-    Ok(done(format!("Statements for {addr}"), around(seen, query)))
+    let query = params.get("q").map(String::as_str).unwrap_or_default();
+    Ok(success(format!("Statements for {addr}"), around(probe, query)))
 }
 
 /// Returns `query` between the statements that stop the running replication threads and those that start them again.
-fn around(seen: &Observation, query: &str) -> Vec<String> {
-    let version = seen.identity.version;
+fn around(probe: &Observation, query: &str) -> Vec<String> {
+    let version = probe.identity.version;
     let replica = match version.flavor {
         Flavor::MariaDb => "ALL SLAVES",
         Flavor::MySql if version.has_replica_words() => "REPLICA",
         Flavor::MySql => "SLAVE",
     };
-    let receives = seen.channels.iter().any(|channel| channel.receiver != Receiver::Stopped);
-    let applies = seen.channels.iter().any(|channel| channel.applier_running);
+    let receives = probe.channels.iter().any(|channel| channel.receiver != Receiver::Stopped);
+    let applies = probe.channels.iter().any(|channel| channel.applier_running);
     let threads = [(receives, "IO_THREAD"), (applies, "SQL_THREAD")];
     let threads = threads.into_iter().filter_map(|(runs, thread)| runs.then_some(thread));
     let query = query.trim().trim_end_matches(';');
@@ -62,18 +62,18 @@ mod tests {
     #[test]
     fn only_running_threads_are_stopped_and_restarted() {
         let mut cluster = Cluster::primary_and_replicas(1);
-        let statements = |seen: &Observation| around(seen, " SET GLOBAL x = 1; ").join(" ");
+        let statements = |probe: &Observation| around(probe, " SET GLOBAL x = 1; ").join(" ");
         assert_eq!(statements(&cluster.server("p").observation), "SET GLOBAL x = 1;");
-        let seen = &mut cluster.server("r1").observation;
+        let probe = &mut cluster.server("r1").observation;
         let all = "STOP REPLICA IO_THREAD; STOP REPLICA SQL_THREAD; SET GLOBAL x = 1; \
                    START REPLICA SQL_THREAD; START REPLICA IO_THREAD;";
-        assert_eq!(statements(seen), all);
-        assert_eq!(around(seen, "").len(), 4, "without a statement there is none");
+        assert_eq!(statements(probe), all);
+        assert_eq!(around(probe, "").len(), 4, "without a statement there is none");
         for (version, word) in [(Version::mysql(8, 0, 21), "SLAVE"), (Version::mariadb(11, 4, 2), "ALL SLAVES")] {
-            seen.identity.version = version;
-            assert_eq!(statements(seen), all.replace("REPLICA", word));
+            probe.identity.version = version;
+            assert_eq!(statements(probe), all.replace("REPLICA", word));
         }
-        seen.channels[0].receiver = Receiver::Stopped;
-        assert_eq!(statements(seen), "STOP ALL SLAVES SQL_THREAD; SET GLOBAL x = 1; START ALL SLAVES SQL_THREAD;");
+        probe.channels[0].receiver = Receiver::Stopped;
+        assert_eq!(statements(probe), "STOP ALL SLAVES SQL_THREAD; SET GLOBAL x = 1; START ALL SLAVES SQL_THREAD;");
     }
 }

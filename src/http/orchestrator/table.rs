@@ -4,19 +4,19 @@
 use axum::{Router, http::Method, routing::MethodRouter};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
-use super::{World, done, paths::PREFIX};
+use super::{Backend, paths::PREFIX, success};
 use crate::http::access::rules;
 
 /// Function that generates the JSON schema of a type.
-type Shape = fn(&mut SchemaGenerator) -> Schema;
+type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// Format of a call's successful response.
 #[derive(Debug, Clone, Copy)]
 pub enum Answer {
     /// The value itself, without an envelope.
-    Plain(Shape),
+    Plain(SchemaFn),
     /// The value in the `Details` field of an envelope.
-    Wrapped(Shape),
+    Wrapped(SchemaFn),
     /// The call is unsupported and always fails with an explanation.
     Refused,
 }
@@ -37,35 +37,35 @@ pub struct Call {
 /// A set of routes and their descriptions.
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    pub(super) router: Router<World>,
+    pub(super) router: Router<Backend>,
     pub(super) calls: Vec<Call>,
 }
 
 impl Table {
     /// Adds a call that responds with a `T`. After a `?`, `path` may list the names of query parameters, separated by
     /// `&`.
-    pub(super) fn plain<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
+    pub(super) fn plain<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
         self.call(path, about, Answer::Plain(SchemaGenerator::subschema_for::<T>), handler)
     }
 
     /// Adds a call that responds with a `T` in an envelope.
-    pub(super) fn wrapped<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
+    pub(super) fn wrapped<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
         self.call(path, about, Answer::Wrapped(SchemaGenerator::subschema_for::<T>), handler)
     }
 
     /// Adds an unsupported call.
-    pub(super) fn refused(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
+    pub(super) fn refused(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
         self.call(path, about, Answer::Refused, handler)
     }
 
-    fn call(mut self, path: &str, about: &str, answer: Answer, handler: MethodRouter<World>) -> Self {
+    fn call(mut self, path: &str, about: &str, answer: Answer, handler: MethodRouter<Backend>) -> Self {
         let (path, asked) = path.split_once('?').unwrap_or((path, ""));
         let asked = asked.split('&').filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        let changes = rules::changes(&Method::GET, &format!("{}{path}", PREFIX.trim_end_matches('/')));
+        let changes = rules::is_write(&Method::GET, &format!("{}{path}", PREFIX.trim_end_matches('/')));
         // axum would run the GET handler for a HEAD request. Clients expect HEAD to have no side effects, so write
         // calls get a HEAD handler that does nothing.
         let safe = !changes || matches!(answer, Answer::Refused);
-        let handler = if safe { handler } else { handler.head(async || done("", ())) };
+        let handler = if safe { handler } else { handler.head(async || success("", ())) };
         self.calls.push(Call { path: path.to_owned(), asked, about: about.to_owned(), answer });
         Self { router: self.router.route(path, handler), ..self }
     }

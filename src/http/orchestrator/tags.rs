@@ -8,9 +8,9 @@ use axum::{
 };
 
 use super::{
-    Answer, Failure, Parameters, World,
+    ApiError, ApiResult, Backend, Parameters,
     cluster::{self, Cluster, Key},
-    done, holding, names,
+    clusters_containing, names, success,
     table::Table,
 };
 use crate::{
@@ -24,34 +24,34 @@ type Find = for<'a> fn(&'a [Cluster], &Server) -> Result<(&'a Cluster, ServerAdd
 
 /// A tag selector: `name` or `name=value`. A leading `~` negates it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Meant {
+struct Selector {
     name: String,
     value: Option<String>,
-    not: bool,
+    negated: bool,
 }
 
-impl Meant {
+impl Selector {
     fn parse(text: &str) -> Result<Self, String> {
-        let (not, text) = text.trim().strip_prefix('~').map_or((false, text.trim()), |rest| (true, rest));
+        let (negated, text) = text.trim().strip_prefix('~').map_or((false, text.trim()), |rest| (true, rest));
         let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
         if name.is_empty() || name.contains(['~', ',']) {
             return Err(format!("{text:?} is no tag: name or name=value"));
         }
-        Ok(Self { name: name.to_owned(), value, not })
+        Ok(Self { name: name.to_owned(), value, negated })
     }
 
     /// Parses a single tag. Negation with `~` is an error.
     fn single(text: Option<&String>) -> Result<Self, String> {
         let one = Self::parse(text.ok_or("tag is missing")?)?;
-        if one.not { Err("~ is for tagged alone".to_owned()) } else { Ok(one) }
+        if one.negated { Err("~ is for tagged alone".to_owned()) } else { Ok(one) }
     }
 
-    fn is(&self, tag: &Tag) -> bool {
+    fn matches(&self, tag: &Tag) -> bool {
         tag.name == self.name && self.value.as_ref().is_none_or(|value| *value == tag.value)
     }
 
-    fn holds(&self, cluster: &Cluster, addr: &ServerAddr) -> bool {
-        of(cluster, addr).iter().any(|tag| self.is(tag)) != self.not
+    fn selects(&self, cluster: &Cluster, addr: &ServerAddr) -> bool {
+        tags_of(cluster, addr).iter().any(|tag| self.matches(tag)) != self.negated
     }
 }
 
@@ -63,53 +63,53 @@ pub(super) fn routes() -> Table {
         .plain::<String>(
             "/tag-value/{host}/{port}?tag",
             "The value of a tag",
-            get(|world, server: Path<Server>, Query(asked): Parameters| {
-                value(world, server.0, asked.get("tag").cloned())
+            get(|backend, server: Path<Server>, Query(params): Parameters| {
+                value(backend, server.0, params.get("tag").cloned())
             }),
         )
         .plain::<String>(
             "/tag-value/{host}/{port}/{name}",
             "The value of a tag",
-            get(|world, Path((host, port, name)): Named| value(world, (host, port), Some(name))),
+            get(|backend, Path((host, port, name)): Named| value(backend, (host, port), Some(name))),
         )
         .wrapped::<Key>(
             "/tag/{host}/{port}?tag",
             "Gives a server a tag",
-            get(|world, server: Path<Server>, Query(asked): Parameters| {
-                tag(world, server.0, asked.get("tag").cloned())
+            get(|backend, server: Path<Server>, Query(params): Parameters| {
+                tag(backend, server.0, params.get("tag").cloned())
             }),
         )
         .wrapped::<Key>(
             "/tag/{host}/{port}/{name}/{value}",
             "Gives a server a tag",
-            get(|world, Path((host, port, name, value)): Valued| {
-                tag(world, (host, port), Some(format!("{name}={value}")))
+            get(|backend, Path((host, port, name, value)): Valued| {
+                tag(backend, (host, port), Some(format!("{name}={value}")))
             }),
         )
         .wrapped::<Vec<Key>>(
             "/untag/{host}/{port}?tag",
             "Takes a tag from a server",
-            get(|world, server: Path<Server>, asked| untag(world, Some(server.0), asked)),
+            get(|backend, server: Path<Server>, params| untag(backend, Some(server.0), params)),
         )
         .wrapped::<Vec<Key>>(
             "/untag-all?tag",
             "Takes a tag from all servers",
-            get(|world, asked| untag(world, None, asked)),
+            get(|backend, params| untag(backend, None, params)),
         )
         .plain::<Vec<Key>>(
             "/tagged?tag",
             "Servers that have all of some tags",
-            get(|world, asked| tagged(world, None, asked)),
+            get(|backend, params| tagged(backend, None, params)),
         )
         .plain::<Vec<Key>>(
             "/tagged/{host}/{port}?tag",
             "The same for one server",
-            get(|world, server: Path<Server>, asked| tagged(world, Some(server.0), asked)),
+            get(|backend, server: Path<Server>, params| tagged(backend, Some(server.0), params)),
         )
 }
 
 /// Returns the tags of a server, sorted by name.
-fn of<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Vec<&'a Tag> {
+fn tags_of<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Vec<&'a Tag> {
     let server = addr.to_string();
     let mut tags: Vec<_> = cluster.registered.tags.iter().filter(|tag| tag.server == server).collect();
     tags.sort_by_key(|tag| &tag.name);
@@ -119,27 +119,27 @@ fn of<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Vec<&'a Tag> {
 /// Returns the tags of a server, formatted as `name` or `name=value`.
 pub(super) fn texts(cluster: &Cluster, addr: &ServerAddr) -> Vec<String> {
     let text = |tag: &Tag| if tag.value.is_empty() { tag.name.clone() } else { format!("{}={}", tag.name, tag.value) };
-    of(cluster, addr).into_iter().map(text).collect()
+    tags_of(cluster, addr).into_iter().map(text).collect()
 }
 
-async fn tags(State(world): State<World>, Path(server): Path<Server>) -> Answer {
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
+async fn tags(State(backend): State<Backend>, Path(server): Path<Server>) -> ApiResult {
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     Ok(Json(texts(cluster, &addr)).into_response())
 }
 
-async fn value(State(world): State<World>, server: Server, name: Option<String>) -> Answer {
-    let wanted = Meant::single(name.as_ref())?;
-    let clusters = world.all().await;
-    let (cluster, addr) = names::server(&world, &clusters, &server).await?;
-    let found = of(cluster, &addr).into_iter().find(|tag| tag.name == wanted.name);
+async fn value(State(backend): State<Backend>, server: Server, name: Option<String>) -> ApiResult {
+    let wanted = Selector::single(name.as_ref())?;
+    let clusters = backend.all().await;
+    let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
+    let found = tags_of(cluster, &addr).into_iter().find(|tag| tag.name == wanted.name);
     let found = found.ok_or_else(|| format!("tag {} not found for {addr}", wanted.name))?;
     Ok(Json(&found.value).into_response())
 }
 
-async fn tag(State(world): State<World>, server: Server, text: Option<String>) -> Answer {
-    let Meant { name, value, .. } = Meant::single(text.as_ref())?;
-    let clusters = world.all().await;
+async fn tag(State(backend): State<Backend>, server: Server, text: Option<String>) -> ApiResult {
+    let Selector { name, value, .. } = Selector::single(text.as_ref())?;
+    let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let tag = Tag { server: addr.to_string(), name, value: value.unwrap_or_default() };
     let change = move |registered: &mut MysqlRegistrationSpec| {
@@ -147,52 +147,52 @@ async fn tag(State(world): State<World>, server: Server, text: Option<String>) -
         registered.tags.push(tag.clone());
         Ok(())
     };
-    world.register(&cluster.key, Box::new(change)).await?;
-    Ok(done(format!("{addr} is tagged"), Key::from(&addr)))
+    backend.register(&cluster.key, Box::new(change)).await?;
+    Ok(success(format!("{addr} is tagged"), Key::from(&addr)))
 }
 
 /// Returns the clusters to search, and the server's address if the call names a server.
-async fn about(
-    world: &World,
+async fn search_scope(
+    backend: &Backend,
     server: Option<Server>,
     find: Find,
-) -> Result<(Vec<Cluster>, Option<ServerAddr>), Failure> {
-    let Some(server) = server else { return Ok((world.complete().await?, None)) };
-    let clusters = holding(world, |clusters| find(clusters, &server).is_ok()).await?;
+) -> Result<(Vec<Cluster>, Option<ServerAddr>), ApiError> {
+    let Some(server) = server else { return Ok((backend.complete().await?, None)) };
+    let clusters = clusters_containing(backend, |clusters| find(clusters, &server).is_ok()).await?;
     let (_, addr) = find(&clusters, &server)?;
     Ok((clusters, Some(addr)))
 }
 
 /// Removes a tag from one server or from all servers, and responds with the servers that had it.
-async fn untag(State(world): State<World>, server: Option<Server>, Query(asked): Parameters) -> Answer {
-    let meant = Meant::single(asked.get("tag"))?;
-    let (clusters, only) = about(&world, server, cluster::server).await?;
+async fn untag(State(backend): State<Backend>, server: Option<Server>, Query(params): Parameters) -> ApiResult {
+    let selector = Selector::single(params.get("tag"))?;
+    let (clusters, only) = search_scope(&backend, server, cluster::server).await?;
     let mut untagged = Vec::new();
     for cluster in &clusters {
         let concerns = |addr: &&ServerAddr| only.as_ref().is_none_or(|only| only == *addr);
         let found: Vec<_> =
-            cluster.servers().filter(concerns).filter(|addr| meant.holds(cluster, addr)).cloned().collect();
+            cluster.servers().filter(concerns).filter(|addr| selector.selects(cluster, addr)).cloned().collect();
         if found.is_empty() {
             continue;
         }
         untagged.extend(found.iter().map(Key::from));
-        let (meant, servers) = (meant.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>());
+        let (selector, servers) = (selector.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>());
         let change = move |registered: &mut MysqlRegistrationSpec| {
-            registered.tags.retain(|tag| !(meant.is(tag) && servers.contains(&tag.server)));
+            registered.tags.retain(|tag| !(selector.matches(tag) && servers.contains(&tag.server)));
             Ok(())
         };
-        world.register(&cluster.key, Box::new(change)).await?;
+        backend.register(&cluster.key, Box::new(change)).await?;
     }
-    Ok(done(format!("{} removed from {} servers", meant.name, untagged.len()), untagged))
+    Ok(success(format!("{} removed from {} servers", selector.name, untagged.len()), untagged))
 }
 
 /// Responds with the servers that match all of the listed tag selectors.
-async fn tagged(State(world): State<World>, server: Option<Server>, Query(asked): Parameters) -> Answer {
-    let meant =
-        asked.get("tag").ok_or("tag is missing")?.split(',').map(Meant::parse).collect::<Result<Vec<_>, _>>()?;
-    let (clusters, only) = about(&world, server, cluster::server_in_short).await?;
+async fn tagged(State(backend): State<Backend>, server: Option<Server>, Query(params): Parameters) -> ApiResult {
+    let selector =
+        params.get("tag").ok_or("tag is missing")?.split(',').map(Selector::parse).collect::<Result<Vec<_>, _>>()?;
+    let (clusters, only) = search_scope(&backend, server, cluster::server_by_prefix).await?;
     let servers = clusters.iter().flat_map(|cluster| cluster.servers().map(move |addr| (cluster, addr)));
     let servers = servers.filter(|(_, addr)| only.as_ref().is_none_or(|only| only == *addr));
-    let found = servers.filter(|(cluster, addr)| meant.iter().all(|one| one.holds(cluster, addr)));
+    let found = servers.filter(|(cluster, addr)| selector.iter().all(|one| one.selects(cluster, addr)));
     Ok(Json(found.map(|(_, addr)| Key::from(addr)).collect::<Vec<_>>()).into_response())
 }

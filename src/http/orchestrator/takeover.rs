@@ -6,11 +6,12 @@ use axum::{
 };
 
 use super::{
-    Answer, World,
-    acts::{Wish, asked, forced, requested_by},
+    ApiResult, Backend,
+    acts::{Wish, forced, requested_by, requester_reason},
     cluster::Cluster,
-    done, names, preconditions,
+    names, preconditions,
     recovery::{self, Recovery},
+    success,
     table::Table,
 };
 use crate::api::{MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK};
@@ -57,27 +58,27 @@ pub(super) fn routes() -> Table {
             .wrapped::<Option<Recovery>>(
                 &format!("/{name}/{{hint}}"),
                 call.about(false),
-                get(move |world, Path(hint): Path<String>| replace(world, call, hint, None)),
+                get(move |backend, Path(hint): Path<String>| replace(backend, call, hint, None)),
             )
             .wrapped::<Option<Recovery>>(
                 &format!("/{name}/{{host}}/{{port}}"),
                 call.about(false),
-                get(move |world, Path((host, port)): Path<(String, String)>| {
-                    replace(world, call, pair(&host, &port), None)
+                get(move |backend, Path((host, port)): Path<(String, String)>| {
+                    replace(backend, call, pair(&host, &port), None)
                 }),
             )
             .wrapped::<Option<Recovery>>(
                 &format!("/{name}/{{hint}}/{{to}}/{{to_port}}"),
                 call.about(true),
-                get(move |world, Path((hint, to, port)): Path<(String, String, String)>| {
-                    replace(world, call, hint, Some(pair(&to, &port)))
+                get(move |backend, Path((hint, to, port)): Path<(String, String, String)>| {
+                    replace(backend, call, hint, Some(pair(&to, &port)))
                 }),
             )
             .wrapped::<Option<Recovery>>(
                 &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}"),
                 call.about(true),
-                get(move |world, Path((host, port, to, to_port)): Path<(String, String, String, String)>| {
-                    replace(world, call, pair(&host, &port), Some(pair(&to, &to_port)))
+                get(move |backend, Path((host, port, to, to_port)): Path<(String, String, String, String)>| {
+                    replace(backend, call, pair(&host, &port), Some(pair(&to, &to_port)))
                 }),
             );
     }
@@ -85,18 +86,18 @@ pub(super) fn routes() -> Table {
 }
 
 /// Replaces the primary, and responds with the recovery.
-async fn replace(State(world): State<World>, call: Call, hint: String, to: Option<String>) -> Answer {
-    let cluster = names::exactly(&world, &hint).await?;
+async fn replace(State(backend): State<Backend>, call: Call, hint: String, to: Option<String>) -> ApiResult {
+    let cluster = names::find_exact(&backend, &hint).await?;
     // Log the refusal, because no resource will record it.
     let request = request(&cluster, call, to.as_deref()).inspect_err(|reason| {
         tracing::info!(cluster = %cluster.key, call = call.name(), by = requested_by(), reason, "API call refused");
     })?;
-    let record = world.ask(&cluster.key, request).await?;
+    let record = backend.ask(&cluster.key, request).await?;
     let message = match call {
         Call::Graceful | Call::GracefulAuto => "graceful-master-takeover: successor promoted",
         Call::ForceFailover | Call::ForceTakeover => "Master failed over",
     };
-    Ok(done(message, record.map(|record| recovery::recovery(&cluster, &record))))
+    Ok(success(message, record.map(|record| recovery::recovery(&cluster, &record))))
 }
 
 /// Returns the resource to create for a call, or the error with which orchestrator would refuse it.
@@ -121,7 +122,7 @@ fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<Wish, Stri
                 max_write_block: MAX_WRITE_BLOCK,
                 not_before: None,
                 deadline: None,
-                reason: Some(asked()),
+                reason: Some(requester_reason()),
                 requested_by: Some(requested_by()),
             })))
         }

@@ -42,9 +42,9 @@ const ANN: &str = "ann at 10.0.0.1";
 
 /// Fake backend. Holds the clusters, a log of requested actions, the audit entries of the global recovery switch, and
 /// the switchovers.
-pub(in crate::http) struct Known(Mutex<Vec<Cluster>>, Mutex<Vec<String>>, Mutex<Deeds>, Mutex<Switchovers>);
+pub(in crate::http) struct FakeBackend(Mutex<Vec<Cluster>>, Mutex<Vec<String>>, Mutex<Deeds>, Mutex<Switchovers>);
 
-impl Known {
+impl FakeBackend {
     fn new(clusters: Vec<Cluster>) -> Arc<Self> {
         Arc::new(Self(Mutex::new(clusters), Mutex::default(), Mutex::default(), Mutex::default()))
     }
@@ -55,7 +55,7 @@ impl Known {
     }
 
     /// Returns and clears the log of requested actions.
-    pub(in crate::http) fn wishes(&self) -> Vec<String> {
+    pub(in crate::http) fn requests(&self) -> Vec<String> {
         std::mem::take(&mut *self.1.lock().unwrap())
     }
 
@@ -90,17 +90,17 @@ impl Known {
 }
 
 /// Checks whether a fake cluster responds. A cluster without servers simulates an unresponsive one.
-fn answers(cluster: &&Cluster) -> bool {
+fn responds(cluster: &&Cluster) -> bool {
     cluster.servers().next().is_some()
 }
 
-impl Clusters for Known {
+impl Clusters for FakeBackend {
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>> {
-        async { self.0.lock().unwrap().iter().filter(answers).cloned().collect() }.boxed()
+        async { self.0.lock().unwrap().iter().filter(responds).cloned().collect() }.boxed()
     }
 
     fn complete(&self) -> BoxFuture<'_, Result<Vec<Cluster>, String>> {
-        let complete = self.0.lock().unwrap().iter().all(|cluster| answers(&cluster));
+        let complete = self.0.lock().unwrap().iter().all(|cluster| responds(&cluster));
         async move { if complete { Ok(self.all().await) } else { Err("one is missing".to_owned()) } }.boxed()
     }
 
@@ -138,10 +138,10 @@ impl Clusters for Known {
     }
 
     /// Logs the request. A switchover to `r3` is always refused.
-    fn ask(&self, _: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        let operates = matches!(wish, Wish::Operation(_));
-        self.1.lock().unwrap().push(format!("{wish:?}"));
-        if let Wish::Switchover(spec) = &wish
+    fn ask(&self, _: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+        let operates = matches!(request, Wish::Operation(_));
+        self.1.lock().unwrap().push(format!("{request:?}"));
+        if let Wish::Switchover(spec) = &request
             && spec.to.as_deref() == Some("r3:3306")
         {
             *self.3.lock().unwrap() = audited::refused(spec);
@@ -174,8 +174,9 @@ impl Clusters for Known {
     fn acknowledge(&self, key: &ClusterKey, which: Which, (who, comment): Said) -> BoxFuture<'_, Result<(), String>> {
         let changed = self.change(key, |cluster| {
             for record in Arc::make_mut(&mut cluster.records).iter_mut().filter(|record| which(record)) {
-                let said = [(ANNOTATION_ACKNOWLEDGED_BY, &*who), (ANNOTATION_ACKNOWLEDGED_COMMENT, &*comment)];
-                record.metadata.annotations = Some(said.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
+                let annotations = [(ANNOTATION_ACKNOWLEDGED_BY, &*who), (ANNOTATION_ACKNOWLEDGED_COMMENT, &*comment)];
+                record.metadata.annotations =
+                    Some(annotations.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
             }
             Ok(())
         });
@@ -198,8 +199,8 @@ impl Clusters for Known {
     }
 }
 
-fn cluster(name: &str, seen: &mut snapshot::Cluster) -> Cluster {
-    let snapshot = seen.look();
+fn cluster(name: &str, fixture: &mut snapshot::Cluster) -> Cluster {
+    let snapshot = fixture.look();
     let policy = crate::core::policy::Policy { cluster_name: name.to_owned(), ..policy() };
     let record = json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFailover",
@@ -225,26 +226,26 @@ fn cluster(name: &str, seen: &mut snapshot::Cluster) -> Cluster {
 /// Builds the cluster `shop`: the primary `p` has the replicas `r1` and `r3`, `r2` replicates from `r1`, and `r3` is
 /// dead.
 fn shop() -> Cluster {
-    let mut seen = snapshot::Cluster::primary_and_replicas(1);
+    let mut fixture = snapshot::Cluster::primary_and_replicas(1);
     for (replica, source) in [("r2", "r1"), ("r3", "p")] {
-        seen.add(replica);
-        seen.follow(replica, source);
+        fixture.add(replica);
+        fixture.follow(replica, source);
     }
-    seen.look();
-    seen.fail("r3", FailureKind::Refused);
-    cluster("shop", &mut seen)
+    fixture.look();
+    fixture.fail("r3", FailureKind::Refused);
+    cluster("shop", &mut fixture)
 }
 
-async fn ask(path: &str) -> (u16, Value) {
-    ask_of(shop(), path).await
+async fn get(path: &str) -> (u16, Value) {
+    get_with(shop(), path).await
 }
 
-async fn ask_of(cluster: Cluster, path: &str) -> (u16, Value) {
-    ask_at(&Known::new(vec![cluster]), path).await
+async fn get_with(cluster: Cluster, path: &str) -> (u16, Value) {
+    get_from(&FakeBackend::new(vec![cluster]), path).await
 }
 
-pub(in crate::http) async fn ask_at(known: &Arc<Known>, path: &str) -> (u16, Value) {
-    let api = router(known.clone());
+pub(in crate::http) async fn get_from(backend: &Arc<FakeBackend>, path: &str) -> (u16, Value) {
+    let api = router(backend.clone());
     let response = api.oneshot(Request::builder().uri(path).body(Body::empty()).unwrap()).await.unwrap();
     let status = response.status().as_u16();
     let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
@@ -260,12 +261,12 @@ fn keys(servers: &Value) -> Vec<String> {
 #[tokio::test]
 async fn a_cluster_is_found_by_every_name_it_has() {
     for hint in ["shop", "p:3306", "p", "r2:3306", "R2", "alias/shop", "instance/r1/3306", "shop/"] {
-        let (status, servers) = ask(&format!("/api/cluster/{hint}")).await;
+        let (status, servers) = get(&format!("/api/cluster/{hint}")).await;
         assert_eq!((status, keys(&servers).join(" ")), (200, "p:3306 r1:3306 r2:3306 r3:3306".to_owned()), "{hint}");
     }
-    let (status, none) = ask("/api/cluster/garden").await;
+    let (status, none) = get("/api/cluster/garden").await;
     assert_eq!((status, &none["Code"]), (500, &json!("ERROR")));
-    let (_, info) = ask("/api/cluster-info/shop").await;
+    let (_, info) = get("/api/cluster-info/shop").await;
     let wanted = json!({
         "ClusterName": "p:3306", "ClusterAlias": "shop", "ClusterDomain": "shop.example", "CountInstances": 4,
         "HeuristicLag": 0, "HasAutomatedMasterRecovery": true, "HasAutomatedIntermediateMasterRecovery": true,
@@ -284,9 +285,9 @@ async fn servers_are_listed_in_orchestrators_order() {
         ("downtimed/", ""),
         ("cluster-osc-slaves/shop", "r1:3306 r2:3306"),
     ] {
-        assert_eq!(keys(&ask(&format!("/api/{path}")).await.1).join(" "), servers, "{path}");
+        assert_eq!(keys(&get(&format!("/api/{path}")).await.1).join(" "), servers, "{path}");
     }
-    let (_, replica) = ask("/api/instance/r2/3306").await;
+    let (_, replica) = get("/api/instance/r2/3306").await;
     assert_eq!(
         (&replica["MasterKey"], &replica["ReplicationDepth"]),
         (&json!({ "Hostname": "r1", "Port": 3306 }), &json!(2))
@@ -295,13 +296,13 @@ async fn servers_are_listed_in_orchestrators_order() {
         (&replica["ReplicationSQLThreadRuning"], &replica["ReplicationIOThreadState"]),
         (&json!(true), &json!(1))
     );
-    let (status, none) = ask("/api/instance/nobody/3306").await;
+    let (status, none) = get("/api/instance/nobody/3306").await;
     assert_eq!((status, &none["Message"]), (500, &json!("Cannot read instance: nobody:3306")));
 }
 
 #[tokio::test]
 async fn topology_text_has_orchestrators_format() {
-    let tree = async |path: &str| ask(path).await.1["Details"].as_str().unwrap().to_owned();
+    let tree = async |path: &str| get(path).await.1["Details"].as_str().unwrap().to_owned();
     let plain = [
         "p:3306      [0s,ok,9.7.4,rw,ROW,>>,GTID]",
         "+ r1:3306   [0s,ok,9.7.4,ro,ROW,>>,GTID]",
@@ -321,20 +322,20 @@ async fn topology_text_has_orchestrators_format() {
 
 #[tokio::test]
 async fn analyses_use_orchestrators_codes() {
-    let mut seen = snapshot::Cluster::primary_and_replicas(1);
-    seen.server("r1").observation.channels[0].receiver = Receiver::Stopped;
-    let mut shop = cluster("shop", &mut seen);
-    let (_, found) = ask_of(shop.clone(), "/api/replication-analysis/shop").await;
+    let mut fixture = snapshot::Cluster::primary_and_replicas(1);
+    fixture.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+    let mut shop = cluster("shop", &mut fixture);
+    let (_, found) = get_with(shop.clone(), "/api/replication-analysis/shop").await;
     let entry = &found["Details"][0];
     assert_eq!((&entry["AnalyzedInstanceKey"]["Hostname"], &entry["IsMaster"]), (&json!("p"), &json!(true)));
     assert_eq!(entry["Analysis"], "MasterSingleReplicaNotReplicating");
     assert_eq!(entry["CountValidReplicatingReplicas"], 0);
     assert_eq!(entry["IsReplicasDowntimed"], false);
     Arc::make_mut(&mut shop.picture).policy.maintenance.insert(snapshot::addr("r1"));
-    let (_, found) = ask_of(shop, "/api/replication-analysis/shop").await;
+    let (_, found) = get_with(shop, "/api/replication-analysis/shop").await;
     assert_eq!(found["Details"][0]["IsReplicasDowntimed"], true);
     assert_eq!(
-        ask("/api/replication-analysis").await.1["Details"],
+        get("/api/replication-analysis").await.1["Details"],
         json!([]),
         "a dead replica is a problem, and no more"
     );
@@ -344,27 +345,27 @@ async fn analyses_use_orchestrators_codes() {
 #[tokio::test]
 async fn invalid_paths_get_a_json_error() {
     for path in ["/api/no-such-thing", "/api/instance/p", "/", "/api/instance/p/none", "/api/audit-recovery/new"] {
-        let (status, told) = ask(path).await;
-        assert_eq!((status, &told["Code"]), (500, &json!("ERROR")), "{path}");
+        let (status, response) = get(path).await;
+        assert_eq!((status, &response["Code"]), (500, &json!("ERROR")), "{path}");
     }
     let head = Request::builder().method(Method::HEAD).uri("/api/clusters").body(Body::empty()).unwrap();
-    let answer = router(Known::new(vec![shop()])).oneshot(head).await.unwrap();
+    let answer = router(FakeBackend::new(vec![shop()])).oneshot(head).await.unwrap();
     assert_eq!(answer.status(), 200);
 }
 
 #[tokio::test]
 async fn api_is_served_under_a_prefix_and_supports_gzip() {
-    let api = below("/orc/", router(Known::new(vec![shop()])));
-    let ask = async |path: &str, encoding: &str| {
+    let api = below("/orc/", router(FakeBackend::new(vec![shop()])));
+    let get = async |path: &str, encoding: &str| {
         let request = Request::builder().uri(path).header(ACCEPT_ENCODING, encoding);
         api.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
     };
     for (path, status) in
         [("/orc/api/clusters/", 200), ("/api/clusters", 200), ("/orchard/api/clusters", 500), ("/orc", 500)]
     {
-        assert_eq!(ask(path, "identity").await.status(), status, "{path}");
+        assert_eq!(get(path, "identity").await.status(), status, "{path}");
     }
-    let packed = ask("/orc/api/all-instances", "gzip").await;
+    let packed = get("/orc/api/all-instances", "gzip").await;
     assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
     let bytes = axum::body::to_bytes(packed.into_body(), 1 << 20).await.unwrap();
     assert_eq!(bytes[..2], [0x1f, 0x8b], "as gzip begins");
@@ -372,23 +373,23 @@ async fn api_is_served_under_a_prefix_and_supports_gzip() {
 
 #[tokio::test]
 async fn write_call_creates_an_operation_and_returns_the_server() {
-    let known = Known::new(vec![shop()]);
-    let ask = async |path: &str| {
+    let backend = FakeBackend::new(vec![shop()]);
+    let get = async |path: &str| {
         let asked = Request::builder().uri(format!("/api/{path}")).body(Body::empty()).unwrap();
-        let response = router(known.clone()).oneshot(asked).await.unwrap();
+        let response = router(backend.clone()).oneshot(asked).await.unwrap();
         let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
-        let wish = known.1.lock().unwrap().pop().unwrap_or_default();
-        (serde_json::from_slice::<Value>(&body).unwrap(), wish)
+        let request = backend.1.lock().unwrap().pop().unwrap_or_default();
+        (serde_json::from_slice::<Value>(&body).unwrap(), request)
     };
     for (path, action) in [
         ("stop-slave/r1/3306", "action: StopReplica, server: \"r1:3306\", source: None"),
         ("set-writeable/r1/3306", "action: SetWritable"),
         ("relocate/r1/3306/r3/3306", "action: Relocate, server: \"r1:3306\", source: Some(\"r3:3306\")"),
     ] {
-        let (told, wish) = ask(path).await;
-        assert!(wish.contains(action), "{path}: {wish}");
-        assert_eq!(told["Details"]["Key"], json!({ "Hostname": "r1", "Port": 3306 }), "{path}");
+        let (response, request) = get(path).await;
+        assert!(request.contains(action), "{path}: {request}");
+        assert_eq!(response["Details"]["Key"], json!({ "Hostname": "r1", "Port": 3306 }), "{path}");
     }
-    let (none, wish) = ask("stop-replica/nobody/3306").await;
-    assert_eq!((&none["Code"], wish.as_str()), (&json!("ERROR"), ""));
+    let (none, request) = get("stop-replica/nobody/3306").await;
+    assert_eq!((&none["Code"], request.as_str()), (&json!("ERROR"), ""));
 }

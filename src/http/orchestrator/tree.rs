@@ -42,36 +42,36 @@ pub fn text(cluster: &Cluster, layout: Layout) -> String {
 /// port. Two co-primaries are both placed at depth 1, with no root above them.
 fn nodes(cluster: &Cluster) -> Vec<Node> {
     let mut nodes = Vec::new();
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     let members = &cluster.picture.topology().members;
     let head = cluster.head();
     let pair = head.and_then(|addr| cluster.picture.topology().co_primary(addr));
-    let alone = members.iter().filter(|(_, member)| member.sources.is_empty()).map(|(addr, _)| addr);
+    let roots = members.iter().filter(|(_, member)| member.sources.is_empty()).map(|(addr, _)| addr);
     // A replication ring has no root, so any servers that remain come last.
-    let heads = head.into_iter().chain(pair).chain(alone).chain(members.keys());
+    let heads = head.into_iter().chain(pair).chain(roots).chain(members.keys());
     for addr in heads {
-        walk(cluster, addr, usize::from(pair.is_some()), &mut seen, &mut nodes);
+        walk(cluster, addr, usize::from(pair.is_some()), &mut visited, &mut nodes);
     }
     nodes
 }
 
-fn walk(cluster: &Cluster, addr: &ServerAddr, depth: usize, seen: &mut BTreeSet<ServerAddr>, nodes: &mut Vec<Node>) {
-    let Some(instance) = instance(cluster, addr).filter(|_| seen.insert(addr.clone())) else { return };
+fn walk(cluster: &Cluster, addr: &ServerAddr, depth: usize, visited: &mut BTreeSet<ServerAddr>, nodes: &mut Vec<Node>) {
+    let Some(instance) = instance(cluster, addr).filter(|_| visited.insert(addr.clone())) else { return };
     nodes.push(Node { depth, instance, tags: tags::texts(cluster, addr) });
     let pair = cluster.picture.topology().co_primary(addr);
     for replica in cluster.picture.topology().replicas(addr).filter(|replica| Some(*replica) != pair) {
-        walk(cluster, replica, depth.saturating_add(1), seen, nodes);
+        walk(cluster, replica, depth.saturating_add(1), visited, nodes);
     }
 }
 
 impl Node {
     /// Returns the server's name, with the indentation and marker for its position in the tree.
     fn name(&self) -> String {
-        let well =
+        let healthy =
             self.instance.replicates() && self.instance.check.is_last_check_valid && self.instance.recently_checked();
         let mark = match self.depth {
             0 => "",
-            _ if well => "+ ",
+            _ if healthy => "+ ",
             _ => "- ",
         };
         let identity = &self.instance.identity;

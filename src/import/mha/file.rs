@@ -159,11 +159,11 @@ impl Parser {
 
     fn setting(&mut self, line: usize, name: &str, raw: &str, section: Option<&mut Section>) {
         let Some((name, _)) = find(GROUPS, name) else {
-            let meant = (self.problems.len() < PROBLEMS_MAX).then(|| nearest(GROUPS, name)).flatten();
-            let meant = meant.map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
+            let suggestion = (self.problems.len() < PROBLEMS_MAX).then(|| nearest(GROUPS, name)).flatten();
+            let suggestion = suggestion.map(|suggestion| format!("; did you mean {suggestion}?")).unwrap_or_default();
             let is_name = name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'));
             let name = if is_name && !name.is_empty() { shortened(name) } else { "the text before =".to_owned() };
-            return self.refuse(line, &format!("{name} is not a setting of MHA{meant}"));
+            return self.refuse(line, &format!("{name} is not a setting of MHA{suggestion}"));
         };
         let Some(section) = section else {
             return self.refuse(line, &format!("{name} is outside a section: put [server default] above it"));

@@ -16,7 +16,7 @@ use crate::{
     import::{
         Options,
         hook::{self, Script},
-        report::Told,
+        report::ReportBuilder,
         shell::words::{quote, split},
     },
 };
@@ -67,7 +67,7 @@ pub(super) struct Cluster<'a> {
 }
 
 /// Returns the hooks of the cluster.
-pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, told: &mut Told) -> Vec<Hook> {
+pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, report: &mut ReportBuilder) -> Vec<Hook> {
     let file = cluster.file;
     let scripts = [
         cluster.script(SHUTDOWN, "shutdown", &[PreFailover], cluster.shutdown()),
@@ -77,16 +77,16 @@ pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, told: &mut Told) -
     ];
     if options.hook_image.is_some() {
         for setting in [FAILOVER, ONLINE_CHANGE] {
-            told.note(
+            report.note(
                 setting,
                 "it is called only with --command=start, when the new primary accepts writes. If its stop command \
                  removes an address from the old primary, do that in start too",
             );
             if file.any("ssh_user").is_none() {
-                told.note(setting, "the file has no ssh_user, so the script gets root");
+                report.note(setting, "the file has no ssh_user, so the script gets root");
             }
         }
-        told.note(
+        report.note(
             SHUTDOWN,
             "the failover waits for it; it gets --command=stop, never stopssh, as Baton does not try SSH",
         );
@@ -94,7 +94,7 @@ pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, told: &mut Told) -
     let passwords =
         file.servers.iter().flat_map(|server| ["password", "repl_password"].map(|key| file.of(server, key)));
     let passwords: Vec<_> = passwords.flatten().collect();
-    hook::hooks(scripts.into_iter().flatten().collect(), &passwords, options, told)
+    hook::hooks(scripts.into_iter().flatten().collect(), &passwords, options, report)
 }
 
 /// A script under construction: shell lines that run first, then the arguments of the call.

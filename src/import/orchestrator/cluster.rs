@@ -15,7 +15,7 @@ use crate::{
     import::{
         clusters::server,
         pattern::{captured, compile, compile_all},
-        report::Told,
+        report::ReportBuilder,
     },
 };
 
@@ -26,7 +26,7 @@ const INTERMEDIATE: &str = "RecoverIntermediateMasterClusterFilters";
 const IGNORED: &str = "RecoveryIgnoreHostnameFilters";
 /// Settings with a pattern that extracts a server's location from its host name. Each entry has the setting, the query
 /// setting that overrides it, and the attribute that it extracts.
-const PLACES: [(&str, &str, &str); 3] = [
+const LOCATIONS: [(&str, &str, &str); 3] = [
     ("DataCenterPattern", "DetectDataCenterQuery", "zone"),
     ("RegionPattern", "DetectRegionQuery", "region"),
     ("PhysicalEnvironmentPattern", "DetectPhysicalEnvironmentQuery", "label environment"),
@@ -41,8 +41,8 @@ pub(super) struct Specs<'a> {
     primary: Filters,
     intermediate: Filters,
     ignored: RegexSet,
-    /// Compiled location patterns, in the order of [`PLACES`].
-    places: [Option<(&'static str, Regex)>; 3],
+    /// Compiled location patterns, in the order of [`LOCATIONS`].
+    locations: [Option<(&'static str, Regex)>; 3],
 }
 
 impl<'a> Specs<'a> {
@@ -50,16 +50,16 @@ impl<'a> Specs<'a> {
         file: &'a File,
         common: &'a MysqlClusterSpec,
         automatic: bool,
-        told: &mut Told,
+        report: &mut ReportBuilder,
     ) -> Result<Self, String> {
-        let places = PLACES.map(|(setting, query, what)| {
+        let locations = LOCATIONS.map(|(setting, query, what)| {
             let pattern = file.text(setting)?;
             if file.text(query).is_some() {
-                told.value(setting, format!("not used, as {query} is asked"));
+                report.value(setting, format!("not used, as {query} is asked"));
                 return None;
             }
-            told.value(setting, format!("{what} of the servers that are named"));
-            told.note(setting, "of servers that Baton finds itself it is not known: name all, or give a query");
+            report.value(setting, format!("{what} of the servers that are named"));
+            report.note(setting, "of servers that Baton finds itself it is not known: name all, or give a query");
             Some((setting, compile(pattern, true).ok()?))
         });
         let ignored = file.texts(IGNORED);
@@ -70,16 +70,16 @@ impl<'a> Specs<'a> {
             primary: Filters::new(&file.texts(PRIMARY))?,
             intermediate: Filters::new(&file.texts(INTERMEDIATE))?,
             ignored: compile_all(&ignored.iter().map(String::as_str).collect::<Vec<_>>(), true)?,
-            places,
+            locations,
         })
     }
 
     /// Builds the spec of `cluster`, whose object name is `object`.
-    pub(super) fn of(&self, object: &str, cluster: &Listed, told: &mut Told) -> MysqlClusterSpec {
+    pub(super) fn of(&self, object: &str, cluster: &Listed, report: &mut ReportBuilder) -> MysqlClusterSpec {
         let mut spec = self.common.clone();
         spec.cluster_name = Some(cluster.name.clone()).filter(|name| name != object);
         if spec.cluster_name.is_some() {
-            told.note("DetectClusterAliasQuery", format!("not asked in {object}, whose clusterName is given"));
+            report.note("DetectClusterAliasQuery", format!("not asked in {object}, whose clusterName is given"));
         }
         let ports: Vec<_> = cluster.servers.iter().map(|server| server.addr.port()).collect();
         if let [port, rest @ ..] = ports.as_slice()
@@ -87,10 +87,10 @@ impl<'a> Specs<'a> {
         {
             spec.port = *port;
         }
-        spec.servers = cluster.servers.iter().map(|server| self.placed(server, told)).collect();
+        spec.servers = cluster.servers.iter().map(|server| self.located_server(server, report)).collect();
         if self.automatic {
-            spec.failover.mode = self.mode(PRIMARY, &self.primary, cluster, told);
-            spec.failover.intermediate = self.mode(INTERMEDIATE, &self.intermediate, cluster, told);
+            spec.failover.mode = self.mode(PRIMARY, &self.primary, cluster, report);
+            spec.failover.intermediate = self.mode(INTERMEDIATE, &self.intermediate, cluster, report);
             if self.file.flag("RecoverNonWriteableMaster") {
                 spec.failover.read_only_primary = spec.failover.mode;
             }
@@ -100,14 +100,14 @@ impl<'a> Specs<'a> {
 
     /// Returns `Automatic` if orchestrator would recover the cluster regardless of which server is its primary.
     /// Otherwise returns `DetectOnly` and adds the reason to the report.
-    fn mode(&self, setting: &'static str, filters: &Filters, cluster: &Listed, told: &mut Told) -> Mode {
+    fn mode(&self, setting: &'static str, filters: &Filters, cluster: &Listed, report: &mut ReportBuilder) -> Mode {
         let name = &cluster.name;
         let ignored = |server: &Seed| self.ignored.is_match(server.addr.host().as_bytes());
         match filters.select(cluster) {
             Selected::Yes if !cluster.servers.iter().any(ignored) => return Mode::Automatic,
-            Selected::Yes => told.note(IGNORED, format!("it matches a server of {name}: DetectOnly")),
+            Selected::Yes => report.note(IGNORED, format!("it matches a server of {name}: DetectOnly")),
             Selected::Perhaps => {
-                told.note(
+                report.note(
                     setting,
                     format!("{name} is selected by some of its addresses and not by others: DetectOnly"),
                 );
@@ -116,22 +116,22 @@ impl<'a> Specs<'a> {
                 if filters.by_alias {
                     let text = "alias filters are compared with the cluster's name, because the import cannot query the \
                                 servers for aliases: give --cluster ALIAS=HOST:PORT";
-                    told.note(setting, text);
+                    report.note(setting, text);
                 }
-                told.note(setting, format!("no filter matches the name or an address of {name}: DetectOnly"));
+                report.note(setting, format!("no filter matches the name or an address of {name}: DetectOnly"));
             }
         }
         Mode::DetectOnly
     }
 
     /// Builds a server entry with the zone, region and environment extracted from its host name.
-    fn placed(&self, seed: &Seed, told: &mut Told) -> Server {
+    fn located_server(&self, seed: &Seed, report: &mut ReportBuilder) -> Server {
         let host = seed.addr.host();
-        let [zone, region, environment] = self.places.each_ref().map(|place| {
+        let [zone, region, environment] = self.locations.each_ref().map(|place| {
             let (setting, pattern) = place.as_ref()?;
             let found = captured(pattern, host).filter(|place| place.chars().count() <= PLACE_LEN_MAX);
             if found.is_none() {
-                told.note(setting, format!("it finds nothing in {host}"));
+                report.note(setting, format!("it finds nothing in {host}"));
             }
             found
         });

@@ -12,7 +12,7 @@ use crate::{
     import::{
         Options,
         hook::{self, Script},
-        report::Told,
+        report::ReportBuilder,
         shell::{COORDINATES, with_variables},
     },
 };
@@ -42,24 +42,24 @@ const TAKEN: &str = "set -- \"$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT\" \"$ORC_F
                      export ORC_SUCCESSOR_HOST=\"$1\" ORC_FAILED_HOST=\"$2\"\n";
 
 /// Builds the hooks, which are the same for every cluster.
-pub(super) fn hooks(file: &File, options: &Options, told: &mut Told) -> Vec<Hook> {
+pub(super) fn hooks(file: &File, options: &Options, report: &mut ReportBuilder) -> Vec<Hook> {
     let shell = file.text("ProcessesShellCommand").unwrap_or("bash");
-    told.value("ProcessesShellCommand", shell);
+    report.value("ProcessesShellCommand", shell);
     let mut scripts = Vec::new();
     for list in LISTS {
         let (setting, ..) = list;
         let commands = file.texts(setting);
-        told.value(setting, "none");
+        report.value(setting, "none");
         for (index, command) in commands.iter().enumerate().filter(|(_, command)| !command.trim().is_empty()) {
             let script = script(&list, index + 1, command, shell);
             if options.hook_image.is_some() {
-                remarks(setting, &script, told);
+                remarks(setting, &script, report);
             }
             scripts.push(script);
         }
     }
     let passwords: Vec<_> = PASSWORDS.iter().filter_map(|name| file.text(name)).collect();
-    hook::hooks(scripts, &passwords, options, told)
+    hook::hooks(scripts, &passwords, options, report)
 }
 
 fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
@@ -67,8 +67,8 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
     // A trailing `&` means that orchestrator does not wait for the command. Convert it to `wait: false`, because the
     // container would end when the shell exits and kill a background process.
     let trimmed = command.trim_end();
-    let aside = trimmed.strip_suffix('&').filter(|rest| !rest.ends_with('&'));
-    let command = aside.map_or(trimmed, str::trim_end);
+    let background = trimmed.strip_suffix('&').filter(|rest| !rest.ends_with('&'));
+    let command = background.map_or(trimmed, str::trim_end);
     let text = match setting {
         TAKE_MASTER => Ok(format!("{TAKEN}{command}")),
         _ => with_variables(command).map_err(|problem| format!("{problem}; put it into the image")),
@@ -77,9 +77,9 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
         setting,
         name: format!("{name}-{number}"),
         on: on.to_vec(),
-        aborts: aborts && aside.is_none(),
-        required: aborts && aside.is_none(),
-        waits: aside.is_none(),
+        aborts: aborts && background.is_none(),
+        required: aborts && background.is_none(),
+        waits: background.is_none(),
         shell: shell.to_owned(),
         source: command.to_owned(),
         text,
@@ -88,16 +88,17 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
 }
 
 /// Adds report notes on how a command behaves differently as a hook.
-fn remarks(setting: &'static str, script: &Script, told: &mut Told) {
+fn remarks(setting: &'static str, script: &Script, report: &mut ReportBuilder) {
     let (name, text) = (&script.name, script.text.as_deref().unwrap_or_default());
     if !script.waits {
-        told.note(setting, format!("{name}: & at its end has become wait: false"));
+        report.note(setting, format!("{name}: & at its end has become wait: false"));
     }
     if text.contains(COORDINATES) {
-        told.note(setting, format!("{name}: the new primary's binary log coordinates are not told; the text is empty"));
+        report
+            .note(setting, format!("{name}: the new primary's binary log coordinates are not told; the text is empty"));
     }
     if setting == TAKE_MASTER {
-        told.note(
+        report.note(
             setting,
             "they run after each failover and switchover, with the new and the old primary as arguments",
         );
@@ -105,6 +106,6 @@ fn remarks(setting: &'static str, script: &Script, told: &mut Told) {
     if setting == "OnFailureDetectionProcesses" {
         let text = "they ran for each failure that was seen, and run for each failover that Baton begins by itself or would \
                     begin if it were not held back; of the others Events and metrics tell";
-        told.note(setting, text);
+        report.note(setting, text);
     }
 }

@@ -9,7 +9,7 @@ use super::{file::File, rules, settings, spec};
 use crate::import::{
     Options, bounded,
     manifest::SECRET,
-    report::{Facts, Line, Report, Told},
+    report::{Line, Report, ReportBuilder, ReportInput},
     settings::{Becomes, Group},
 };
 
@@ -31,7 +31,7 @@ const FIELDS: [&str; 13] = [
     "queries.zone",
 ];
 /// Report text for the settings that a reload does not apply.
-const KEPT: &str = "it stays as the MysqlCluster has it";
+const NOT_RELOADED: &str = "it stays as the MysqlCluster has it";
 
 /// Returns the partial spec that a file sets, and a report with one line per setting.
 ///
@@ -39,15 +39,15 @@ const KEPT: &str = "it stays as the MysqlCluster has it";
 /// Returns the reason if the file is invalid, by the same rules as [`import`](super::import).
 pub fn read(text: &str) -> Result<(Value, String), String> {
     let file = File::read(text).map_err(|refused| refused.to_string())?;
-    let broken = rules::broken(&file);
-    if !broken.is_empty() {
-        return Err(broken.join("\n"));
+    let violations = rules::violations(&file);
+    if !violations.is_empty() {
+        return Err(violations.join("\n"));
     }
-    let mut told = Told::default();
-    let common = spec::common(&file, SECRET, &Options::default(), &mut told);
+    let mut report = ReportBuilder::default();
+    let common = spec::common(&file, SECRET, &Options::default(), &mut report);
     let common = serde_json::to_value(common).map_err(|error| error.to_string())?;
-    file.empty().for_each(|name| told.value(name, "nothing, as it is empty"));
-    let (groups, given) = (settings::all().into_iter().map(taken_over).collect::<Vec<_>>(), file.given());
+    file.empty().for_each(|name| report.value(name, "nothing, as it is empty"));
+    let (groups, given) = (settings::all().into_iter().map(restrict_to_reloadable).collect::<Vec<_>>(), file.given());
     let mut spec: BTreeMap<&str, Map<String, Value>> = BTreeMap::new();
     for group in groups.iter().filter(|group| group.settings.iter().any(|(name, _)| given.contains(name))) {
         let Becomes::Field(path, _) = group.becomes else { continue };
@@ -57,15 +57,15 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
         }
     }
     let specs = [(String::new(), common)];
-    let facts = Facts { groups: &groups, given, unknown: &file.unknown, different: &[], specs: &specs };
-    Ok((spec.into_iter().collect(), lines(&Report::new(&facts, told), &file)))
+    let input = ReportInput { groups: &groups, given, unknown: &file.unknown, different: &[], specs: &specs };
+    Ok((spec.into_iter().collect(), lines(&Report::new(&input, report), &file)))
 }
 
 /// Marks a group as not applied if it maps to the Secret or to a field that a reload may not set.
-fn taken_over(group: Group) -> Group {
+fn restrict_to_reloadable(group: Group) -> Group {
     let becomes = match group.becomes {
-        Becomes::Field(path, _) if !FIELDS.contains(&path) => Becomes::Nothing(KEPT),
-        Becomes::Secret(_) => Becomes::Nothing(KEPT),
+        Becomes::Field(path, _) if !FIELDS.contains(&path) => Becomes::Nothing(NOT_RELOADED),
+        Becomes::Secret(_) => Becomes::Nothing(NOT_RELOADED),
         becomes => becomes,
     };
     Group { becomes, ..group }
@@ -74,8 +74,8 @@ fn taken_over(group: Group) -> Group {
 fn lines(report: &Report, file: &File) -> String {
     let taken = report.taken.iter().map(|line: &Line| {
         let notes = line.notes.iter().map(String::as_str);
-        let said: Vec<_> = std::iter::once(line.text.as_str()).chain(notes).collect();
-        format!("taken over: {}: {}", line.name, said.join("; "))
+        let parts: Vec<_> = std::iter::once(line.text.as_str()).chain(notes).collect();
+        format!("taken over: {}: {}", line.name, parts.join("; "))
     });
     let left = [&report.placed, &report.dropped, &report.unknown].into_iter().flatten();
     let left = left.map(|line| format!("not taken over: {}: {}", line.name, line.text));

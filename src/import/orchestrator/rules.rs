@@ -6,7 +6,7 @@
 use super::file::File;
 
 /// Returns all rule violations in the file.
-pub(super) fn broken(file: &File) -> Vec<String> {
+pub(super) fn violations(file: &File) -> Vec<String> {
     let two_names = |one: &str, other: &str, differ: bool| {
         differ.then(|| format!("{one} and {other} are synonyms with different values: only one may be set"))
     };
@@ -89,9 +89,9 @@ mod tests {
             ("http://[::1]", Some("port")),
             ("http://10.0.0.1:3000/", Some("path")),
         ] {
-            let told = advertised(url);
-            assert_eq!(told.is_some(), problem.is_some(), "{url}: {told:?}");
-            assert!(told.unwrap_or_default().contains(problem.unwrap_or_default()), "{url}: {told:?}");
+            let found = advertised(url);
+            assert_eq!(found.is_some(), problem.is_some(), "{url}: {found:?}");
+            assert!(found.unwrap_or_default().contains(problem.unwrap_or_default()), "{url}: {found:?}");
         }
     }
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::api::MysqlSwitchoverSpec;
 
 /// Builds the cluster `shop` with one removable registration of each kind and an unacknowledged recovery.
-fn registered() -> Arc<Known> {
+fn registered() -> Arc<FakeBackend> {
     let (mut shop, until) = (shop(), "2999-01-01T00:00:00Z");
     let rests = json!([{ "server": "r1:3306", "since": "2026-01-01T00:00:00Z", "until": until, "reason": "disk", "owner": "1" }]);
     let registered = json!({
@@ -17,7 +17,7 @@ fn registered() -> Arc<Known> {
     shop.registered = Arc::new(serde_json::from_value(registered).unwrap());
     let status = Arc::make_mut(&mut shop.records)[0].status.as_mut().unwrap();
     status.old_primary = Some("r1:3306".to_owned());
-    Known::new(vec![shop])
+    FakeBackend::new(vec![shop])
 }
 
 /// Builds a switchover that is newer than the cluster's other resources.
@@ -36,10 +36,10 @@ pub(super) fn refused(spec: &MysqlSwitchoverSpec) -> Switchovers {
     switchover(&serde_json::to_value(spec).unwrap(), &status)
 }
 
-async fn audit(known: &Arc<Known>, path: &str) -> Vec<Value> {
-    let (status, told) = ask_at(known, &format!("/api/{path}")).await;
-    assert_eq!(status, 200, "{path}: {told}");
-    told.as_array().unwrap().clone()
+async fn audit(backend: &Arc<FakeBackend>, path: &str) -> Vec<Value> {
+    let (status, response) = get_from(backend, &format!("/api/{path}")).await;
+    assert_eq!(status, 200, "{path}: {response}");
+    response.as_array().unwrap().clone()
 }
 
 /// Iterates over the route table, so that calls added later are covered too.
@@ -48,17 +48,17 @@ async fn every_change_has_an_audit_entry() {
     let before = audit(&registered(), "audit").await.len();
     // Skip requests that create a resource, whose audit entries other tests cover, and leadership changes, which the
     // Lease records.
-    let elsewhere = |wish: &String| {
-        let resource = ["Operation(", "Switchover(", "Failover("].iter().any(|kind| wish.starts_with(kind));
-        resource || wish.ends_with(" leads")
+    let elsewhere = |request: &String| {
+        let resource = ["Operation(", "Switchover(", "Failover("].iter().any(|kind| request.starts_with(kind));
+        resource || request.ends_with(" leads")
     };
     let mut changes = BTreeSet::new();
-    for (call, path) in Known::paths() {
-        let known = registered();
-        let (status, told) = ask_at(&known, &path).await;
-        let wishes = known.wishes();
-        if status == 200 && !wishes.iter().all(elsewhere) {
-            assert!(audit(&known, "audit").await.len() > before, "{path}: {wishes:?} {told}");
+    for (call, path) in FakeBackend::paths() {
+        let backend = registered();
+        let (status, response) = get_from(&backend, &path).await;
+        let requests = backend.requests();
+        if status == 200 && !requests.iter().all(elsewhere) {
+            assert!(audit(&backend, "audit").await.len() > before, "{path}: {requests:?} {response}");
             changes.insert(call);
         }
     }
@@ -67,7 +67,7 @@ async fn every_change_has_an_audit_entry() {
 
 #[tokio::test]
 async fn audit_entries_use_orchestrators_type_names() {
-    let known = Known::shop();
+    let backend = FakeBackend::shop();
     let changes = [
         ("begin-downtime/r1/3306/ada/new%20disk/2h", "r1 owner: ada, reason: new disk, until 2026-01-02T05:04:05Z; "),
         ("end-downtime/r1/3306", "r1 "),
@@ -82,8 +82,8 @@ async fn audit_entries_use_orchestrators_type_names() {
         ("enable-global-recoveries", " all clusters; "),
     ];
     let mut wanted = Vec::new();
-    for (path, told) in changes {
-        assert_eq!(ask_at(&known, &format!("/api/{path}")).await.0, 200, "{path}");
+    for (path, response) in changes {
+        assert_eq!(get_from(&backend, &format!("/api/{path}")).await.0, 200, "{path}");
         let name = match path.split(['/', '?']).next().unwrap() {
             "tag" => "put-instance-tag",
             "untag" => "delete-instance-tag",
@@ -91,7 +91,7 @@ async fn audit_entries_use_orchestrators_type_names() {
         };
         // The global switch is in the operator's own namespace.
         let mark = if name.ends_with("global-recoveries") { "" } else { " (author unverified)" };
-        wanted.push(format!("{name} {told}asked for by {ANN}{mark}"));
+        wanted.push(format!("{name} {response}asked for by {ANN}{mark}"));
     }
     wanted.reverse();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
@@ -99,25 +99,28 @@ async fn audit_entries_use_orchestrators_type_names() {
         let server = text(&one["AuditInstanceKey"]["Hostname"]);
         format!("{} {server} {}", text(&one["AuditType"]), text(&one["Message"]))
     };
-    let all = audit(&known, "audit").await;
-    let told: Vec<_> = all.iter().map(line).collect();
-    assert_eq!(told[..wanted.len()], wanted, "newest first");
+    let all = audit(&backend, "audit").await;
+    let response: Vec<_> = all.iter().map(line).collect();
+    assert_eq!(response[..wanted.len()], wanted, "newest first");
     assert_eq!(all.iter().map(|one| one["AuditId"].as_u64().unwrap()).collect::<BTreeSet<_>>().len(), all.len());
-    assert_eq!(audit(&known, "audit/instance/r1/3306").await.len(), 7);
-    assert_eq!(audit(&known, "audit/instance/r1/3306/1").await.len(), 0);
+    assert_eq!(audit(&backend, "audit/instance/r1/3306").await.len(), 7);
+    assert_eq!(audit(&backend, "audit/instance/r1/3306/1").await.len(), 0);
 
-    assert_eq!(ask_at(&known, "/api/ack-all-recoveries?comment=seen").await.0, 200);
-    let noted: Vec<_> = audit(&known, "audit/instance/old/3306").await.iter().map(line).collect();
+    assert_eq!(get_from(&backend, "/api/ack-all-recoveries?comment=seen").await.0, 200);
+    let noted: Vec<_> = audit(&backend, "audit/instance/old/3306").await.iter().map(line).collect();
     assert_eq!(noted[1], "ack-recovery old shop-7; seen; asked for by the orchestrator API (author unverified)");
 }
 
 #[tokio::test]
 async fn refused_switchover_is_audited_with_requester_and_reason() {
-    let known = Known::shop();
-    assert_eq!(ask_at(&known, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
-    let told = audit(&known, "audit/instance/p/3306").await;
+    let backend = FakeBackend::shop();
+    assert_eq!(get_from(&backend, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
+    let response = audit(&backend, "audit/instance/p/3306").await;
     let message = "to r3:3306; asked for by the orchestrator API; refused, nothing was touched: r3:3306 does not answer (author unverified)";
-    assert_eq!((told.len(), &told[0]["AuditType"], &told[0]["Message"]), (1, &json!("Switchover"), &json!(message)));
+    assert_eq!(
+        (response.len(), &response[0]["AuditType"], &response[0]["Message"]),
+        (1, &json!("Switchover"), &json!(message))
+    );
 }
 
 #[tokio::test]
@@ -133,16 +136,16 @@ async fn switchover_is_audited_once_with_its_requester() {
             "name": "asked", "uid": "0000000c-1111", "to": "p:3306", "maxWriteBlockMs": 3000, "requestedBy": of_record,
         });
         record.status.as_mut().unwrap().switchover = serde_json::from_value(carried).unwrap();
-        let known = Known::new(vec![shop]);
+        let backend = FakeBackend::new(vec![shop]);
         let spec = json!({ "clusterName": "shop", "requestedBy": of_switchover });
-        *known.3.lock().unwrap() = switchover(&spec, &json!({ "phase": "Succeeded", "record": "shop-7" }));
-        let told = audit(&known, "audit/instance/old/3306").await;
-        let message = told[0]["Message"].as_str().unwrap();
+        *backend.3.lock().unwrap() = switchover(&spec, &json!({ "phase": "Succeeded", "record": "shop-7" }));
+        let response = audit(&backend, "audit/instance/old/3306").await;
+        let message = response[0]["Message"].as_str().unwrap();
         let why = format!("new disk for {ANN}; asked for by {ANN}");
         let wanted = format!("Switchover of old:3306: {why}; old:3306 handed over to p:3306");
         assert!(
-            told.len() == 1 && message.starts_with(&wanted) && message.ends_with(" (author unverified)"),
-            "{told:?}"
+            response.len() == 1 && message.starts_with(&wanted) && message.ends_with(" (author unverified)"),
+            "{response:?}"
         );
     }
 }

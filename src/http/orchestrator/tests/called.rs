@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::http::orchestrator::names::{lookup, recall, remember};
+use crate::http::orchestrator::names::{cache_get, cache_insert, lookup};
 
 /// Fake DNS. The lookup of `slow.example` times out.
 pub(super) fn addresses(host: &str) -> Result<Vec<IpAddr>, String> {
@@ -21,21 +21,21 @@ pub(super) fn addresses(host: &str) -> Result<Vec<IpAddr>, String> {
     Ok(ips.iter().map(|ip| ip.parse().unwrap()).collect())
 }
 
-async fn told(known: &Arc<Known>, path: &str) -> Value {
-    ask_at(known, &format!("/api/{path}")).await.1
+async fn response(backend: &Arc<FakeBackend>, path: &str) -> Value {
+    get_from(backend, &format!("/api/{path}")).await.1
 }
 
 #[tokio::test]
 async fn read_calls_find_a_server_by_dns_alias() {
-    let known = Known::shop();
+    let backend = FakeBackend::shop();
     for (host, server) in [("writer.example", "p"), ("192.0.2.3", "r1"), ("2001:db8::4", "r2")] {
         for (path, key) in [("instance", "/Key/Hostname"), ("resolve", "/Details/Hostname")] {
-            let found = told(&known, &format!("{path}/{host}/3306")).await;
+            let found = response(&backend, &format!("{path}/{host}/3306")).await;
             assert_eq!(found.pointer(key), Some(&json!(server)), "{path} {host}: {found}");
         }
     }
     for hint in ["writer.example", "readers.example:3306", "192.0.2.4", "instance/writer.example/3306"] {
-        assert_eq!(keys(&told(&known, &format!("cluster/{hint}")).await).len(), 4, "{hint}");
+        assert_eq!(keys(&response(&backend, &format!("cluster/{hint}")).await).len(), 4, "{hint}");
     }
     for (path, why) in [
         ("instance/readers.example/3306", "readers.example:3306 means several servers: r1:3306, r2:3306"),
@@ -45,7 +45,7 @@ async fn read_calls_find_a_server_by_dns_alias() {
         ("instance/slow.example/3306", "ask again"),
         ("topology/slow.example", "ask again"),
     ] {
-        assert_eq!(told(&known, path).await["Message"], why, "{path}");
+        assert_eq!(response(&backend, path).await["Message"], why, "{path}");
     }
 }
 
@@ -53,34 +53,34 @@ async fn read_calls_find_a_server_by_dns_alias() {
 async fn dns_name_of_several_clusters_is_ambiguous() {
     let mut other = snapshot::Cluster::default();
     other.add("c1");
-    let known = Known::new(vec![shop(), cluster("crm", &mut other)]);
-    let found = told(&known, "cluster/all.example").await;
+    let backend = FakeBackend::new(vec![shop(), cluster("crm", &mut other)]);
+    let found = response(&backend, "cluster/all.example").await;
     assert_eq!(
         found["Message"],
         "all.example means several clusters: prod/shop, prod/crm; select one as NAMESPACE:NAME"
     );
-    assert_eq!(keys(&told(&known, "cluster/writer.example").await).len(), 4, "the shop alone");
+    assert_eq!(keys(&response(&backend, "cluster/writer.example").await).len(), 4, "the shop alone");
 }
 
 /// A DNS name could resolve to a different server a moment later.
 #[tokio::test]
 async fn write_calls_reject_dns_aliases() {
-    let known = Known::shop();
+    let backend = FakeBackend::shop();
     for call in ["stop-replica/readers.example/3306", "set-read-only/writer.example/3306", "tag/192.0.2.3/3306?tag=a"] {
-        let told = told(&known, call).await;
-        assert!(told["Message"].as_str().unwrap().starts_with("Cannot read instance: "), "{call}: {told}");
+        let response = response(&backend, call).await;
+        assert!(response["Message"].as_str().unwrap().starts_with("Cannot read instance: "), "{call}: {response}");
     }
-    assert_eq!(known.wishes(), Vec::<String>::new());
+    assert_eq!(backend.requests(), Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn resolve_succeeds_only_if_the_servers_port_responds() {
-    let mut seen = snapshot::Cluster::primary_and_replicas(3);
-    seen.look();
-    seen.fail("r1", FailureKind::Refused);
-    seen.fail("r2", FailureKind::Silent);
-    seen.fail("r3", FailureKind::Credentials);
-    let known = Known::new(vec![cluster("shop", &mut seen)]);
+    let mut fixture = snapshot::Cluster::primary_and_replicas(3);
+    fixture.look();
+    fixture.fail("r1", FailureKind::Refused);
+    fixture.fail("r2", FailureKind::Silent);
+    fixture.fail("r3", FailureKind::Credentials);
+    let backend = FakeBackend::new(vec![cluster("shop", &mut fixture)]);
     for (server, why) in [
         ("p", "Instance resolved as p:3306"),
         ("r1", "r1:3306: refused"),
@@ -88,8 +88,12 @@ async fn resolve_succeeds_only_if_the_servers_port_responds() {
         ("r3", "Instance resolved as r3:3306"),
         ("far.example", "Cannot read instance: far.example:3306 (only servers that Baton knows are resolved)"),
     ] {
-        let told = told(&known, &format!("resolve/{server}/3306")).await;
-        assert_eq!((&told["Message"], told["Code"] == "OK"), (&json!(why), why.starts_with("Instance")), "{server}");
+        let response = response(&backend, &format!("resolve/{server}/3306")).await;
+        assert_eq!(
+            (&response["Message"], response["Code"] == "OK"),
+            (&json!(why), why.starts_with("Instance")),
+            "{server}"
+        );
     }
 }
 
@@ -103,7 +107,7 @@ async fn lookup_uses_the_system_resolver() {
 #[tokio::test]
 async fn dns_results_are_cached_for_ten_seconds() {
     let (now, ips) = (Instant::now(), addresses("far.example").unwrap());
-    remember("made-up.example".to_owned(), ips.clone(), now);
+    cache_insert("made-up.example".to_owned(), ips.clone(), now);
     assert_eq!(lookup("made-up.example").await, Ok(ips));
-    assert_eq!(recall("made-up.example", now + Duration::from_secs(10)), None);
+    assert_eq!(cache_get("made-up.example", now + Duration::from_secs(10)), None);
 }

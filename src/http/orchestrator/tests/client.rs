@@ -65,8 +65,8 @@ raft-health | raft-health | | healthy
 ";
 
 /// Extracts the field at `place` and formats it as the client does, with servers as `host:port`.
-fn printed(told: &Value, place: &str) -> String {
-    let mut found = vec![told];
+fn printed(response: &Value, place: &str) -> String {
+    let mut found = vec![response];
     for word in place.split('.').filter(|word| !word.is_empty()) {
         let name = word.trim_end_matches("[]");
         if !name.is_empty() {
@@ -86,11 +86,11 @@ fn printed(told: &Value, place: &str) -> String {
 
 #[tokio::test]
 async fn responses_have_the_fields_that_orchestrator_client_prints() {
-    let known = Known::shop();
+    let backend = FakeBackend::shop();
     for line in COMMANDS.lines().skip(1) {
         let parts: Vec<_> = line.split('|').map(str::trim).collect();
         let [command, path, place, wanted] = parts[..] else { panic!("{line}") };
-        let (status, told) = ask_at(&known, &format!("/api/{path}")).await;
-        assert_eq!((status, printed(&told, place).as_str()), (200, wanted), "{command}: {told}");
+        let (status, response) = get_from(&backend, &format!("/api/{path}")).await;
+        assert_eq!((status, printed(&response, place).as_str()), (200, wanted), "{command}: {response}");
     }
 }

@@ -62,55 +62,55 @@ agent-seed-states/1 agent-abort-seed/1 agent-custom-command/db-1/ls seeds
 async fn every_path_of_orchestrator_is_answered() {
     for path in ENDPOINTS.split_whitespace() {
         let (nothing, path) = path.strip_prefix('!').map_or((false, path), |path| (true, path));
-        let (status, told) = ask(&format!("/api/{path}")).await;
-        let message = told["Message"].as_str().unwrap_or_default();
+        let (status, response) = get(&format!("/api/{path}")).await;
+        let message = response["Message"].as_str().unwrap_or_default();
         let kept = !["agent", "changelog", "metrics-raw"].iter().any(|word| path.contains(word));
-        assert!(kept || told == json!([]), "{path}: {told}");
-        assert_eq!(status == 200, !nothing, "{path}: {told}");
-        assert_eq!(message.contains("does nothing here: "), nothing, "{path}: {told}");
+        assert!(kept || response == json!([]), "{path}: {response}");
+        assert_eq!(status == 200, !nothing, "{path}: {response}");
+        assert_eq!(message.contains("does nothing here: "), nothing, "{path}: {response}");
     }
 }
 
 /// `curl -I` must be safe to use for checking that a path exists.
 #[tokio::test]
 async fn head_requests_change_nothing() {
-    let known = Known::shop();
-    for (call, path) in Known::paths() {
+    let backend = FakeBackend::shop();
+    for (call, path) in FakeBackend::paths() {
         let request = Request::head(&path).body(Body::empty()).unwrap();
-        let answer = router(known.clone()).oneshot(request).await.unwrap();
+        let answer = router(backend.clone()).oneshot(request).await.unwrap();
         assert_eq!(answer.headers()["content-type"], "application/json", "{call}");
-        assert_eq!(known.wishes(), Vec::<String>::new(), "{call}");
+        assert_eq!(backend.requests(), Vec::<String>::new(), "{call}");
         assert!(!call.starts_with("/force-master-") || answer.status() == 200, "{call}");
     }
 }
 
 #[tokio::test]
 async fn election_calls_request_a_leader_change() {
-    let known = Known::shop();
-    for (path, wish) in [
+    let backend = FakeBackend::shop();
+    for (path, request) in [
         ("reelect", " leads"),
         ("grab-election", "baton-1 leads"),
         ("raft-yield/baton-2", "baton-2 leads"),
         ("raft-yield-hint/baton-0", ""),
     ] {
-        let (status, told) = ask_at(&known, &format!("/api/{path}")).await;
-        assert_eq!((status, known.wishes().concat().as_str()), (200, wish), "{path}: {told}");
+        let (status, response) = get_from(&backend, &format!("/api/{path}")).await;
+        assert_eq!((status, backend.requests().concat().as_str()), (200, request), "{path}: {response}");
     }
 }
 
 #[tokio::test]
 async fn binary_log_and_delay_parameters_reach_the_operation() {
-    let known = Known::shop();
+    let backend = FakeBackend::shop();
     for (path, wanted) in [
         ("purge-binary-logs/r1/3306/b.000007", "PurgeBinaryLogs, binary_log: Some(\"b.000007\")"),
         ("flush-binary-logs/r1/3306", "FlushBinaryLogs, binary_log: None"),
         ("flush-binary-logs/r1/3306?binlog=b.000009", "FlushBinaryLogs, binary_log: Some(\"b.000009\")"),
         ("delay-replication/r1/3306/60", "DelayReplication, binary_log: None, delay: Some(Duration { ms: 60000 })"),
     ] {
-        let (_, told) = ask_at(&known, &format!("/api/{path}")).await;
-        assert!(told["Details"] == 60 || told["Details"]["Key"]["Hostname"] == "r1", "{path}: {told}");
-        let wish = known.wishes().concat().replace("server: \"r1:3306\", source: None, ", "");
-        assert!(wish.contains(&format!("action: {wanted}")), "{path}: {wish}");
+        let (_, response) = get_from(&backend, &format!("/api/{path}")).await;
+        assert!(response["Details"] == 60 || response["Details"]["Key"]["Hostname"] == "r1", "{path}: {response}");
+        let request = backend.requests().concat().replace("server: \"r1:3306\", source: None, ", "");
+        assert!(request.contains(&format!("action: {wanted}")), "{path}: {request}");
     }
 }
 
@@ -131,8 +131,8 @@ async fn calls_with_unmet_preconditions_return_the_reason() {
         ("reload-configuration?config=/etc/orchestrator.conf.json", 500, "baton import orchestrator"),
         ("restart-replica-statements/r3/3306", 500, "r3:3306 does not answer"),
     ] {
-        let (found, told) = ask(&format!("/api/{path}")).await;
-        assert!(found == status && told.to_string().contains(why), "{path}: {found} {told}");
+        let (found, response) = get(&format!("/api/{path}")).await;
+        assert!(found == status && response.to_string().contains(why), "{path}: {found} {response}");
     }
 }
 
@@ -141,19 +141,19 @@ async fn recover_fails_over_a_dead_primary_and_can_skip_hooks() {
     for (path, lite) in
         [("recover/p/3306", false), ("recover/p/3306?skipProcesses=true", true), ("recover-lite/p/3306/r1/3306", true)]
     {
-        let mut seen = snapshot::Cluster::primary_and_replicas(2);
-        seen.look();
-        seen.fail("p", FailureKind::Refused);
-        ["r1", "r2"].iter().for_each(|replica| seen.lose_source(replica));
+        let mut fixture = snapshot::Cluster::primary_and_replicas(2);
+        fixture.look();
+        fixture.fail("p", FailureKind::Refused);
+        ["r1", "r2"].iter().for_each(|replica| fixture.lose_source(replica));
         for _ in 0..20 {
-            seen.advance(200);
-            seen.look();
+            fixture.advance(200);
+            fixture.look();
         }
-        let known = Known::new(vec![cluster("shop", &mut seen)]);
-        let (status, told) = ask_at(&known, &format!("/api/{path}")).await;
-        assert_eq!((status, &told["Details"]["Hostname"]), (200, &json!("p")), "{told}");
-        let wish = known.1.lock().unwrap().pop().unwrap();
-        assert!(wish.starts_with("Failover(") && wish.contains(&format!("skip_hooks: {lite}")), "{wish}");
+        let backend = FakeBackend::new(vec![cluster("shop", &mut fixture)]);
+        let (status, response) = get_from(&backend, &format!("/api/{path}")).await;
+        assert_eq!((status, &response["Details"]["Hostname"]), (200, &json!("p")), "{response}");
+        let request = backend.1.lock().unwrap().pop().unwrap();
+        assert!(request.starts_with("Failover(") && request.contains(&format!("skip_hooks: {lite}")), "{request}");
     }
 }
 
@@ -166,44 +166,47 @@ async fn load_balancers_find_the_leader() {
         ("routed-leader-check", 200),
         ("lb-check", 200),
     ] {
-        assert_eq!(ask(&format!("/api/{path}")).await.0, status, "{path}");
+        assert_eq!(get(&format!("/api/{path}")).await.0, status, "{path}");
     }
-    let (_, told) = ask("/api/status").await;
-    assert_eq!((&told["Details"]["Hostname"], &told["Details"]["RaftLeader"]), (&json!("baton-1"), &json!("baton-0")));
-    assert_eq!((ask("/api/raft-state").await.1, ask("/api/agents/").await.1), (json!("Follower"), json!([])));
+    let (_, response) = get("/api/status").await;
+    assert_eq!(
+        (&response["Details"]["Hostname"], &response["Details"]["RaftLeader"]),
+        (&json!("baton-1"), &json!("baton-0"))
+    );
+    assert_eq!((get("/api/raft-state").await.1, get("/api/agents/").await.1), (json!("Follower"), json!([])));
 }
 
 #[tokio::test]
 async fn locate_gtid_errant_reads_binary_logs_only_for_errant_transactions() {
     let (mut shop, path, errant) = (shop(), "/api/locate-gtid-errant/r1/3306", snapshot::transactions(2, 3));
-    assert_eq!(ask_of(shop.clone(), path).await.1["Message"], "locate-errant-gtid: no errant-gtid on r1:3306");
+    assert_eq!(get_with(shop.clone(), path).await.1["Message"], "locate-errant-gtid: no errant-gtid on r1:3306");
     let snapshot = &mut Arc::make_mut(&mut shop.picture).snapshot;
     snapshot.servers.get_mut(&snapshot::addr("r1")).unwrap().errant = errant.clone();
-    assert_eq!(ask_of(shop, path).await.1["Details"], json!([format!("r1:3306 {errant}")]));
+    assert_eq!(get_with(shop, path).await.1["Details"], json!([format!("r1:3306 {errant}")]));
 }
 
 #[tokio::test]
 async fn replication_analysis_can_be_filtered_by_server() {
-    let mut seen = snapshot::Cluster::primary_and_replicas(2);
+    let mut fixture = snapshot::Cluster::primary_and_replicas(2);
     for server in ["p", "r1"] {
-        seen.server(server).observation.full = true;
+        fixture.server(server).observation.full = true;
     }
-    let known = Known::new(vec![cluster("shop", &mut seen)]);
+    let backend = FakeBackend::new(vec![cluster("shop", &mut fixture)]);
     for (path, servers) in [("shop", 2), ("instance/r1/3306", 1), ("instance/r2/3306", 0)] {
-        let (_, told) = ask_at(&known, &format!("/api/replication-analysis/{path}")).await;
-        let found = told["Details"].as_array().unwrap();
-        assert_eq!(found.len(), servers, "{path}: {told}");
-        assert!(servers != 1 || found[0]["AnalyzedInstanceKey"]["Hostname"] == "r1", "{told}");
+        let (_, response) = get_from(&backend, &format!("/api/replication-analysis/{path}")).await;
+        let found = response["Details"].as_array().unwrap();
+        assert_eq!(found.len(), servers, "{path}: {response}");
+        assert!(servers != 1 || found[0]["AnalyzedInstanceKey"]["Hostname"] == "r1", "{response}");
     }
 }
 
 #[tokio::test]
 async fn downtimed_server_is_not_listed_in_problems() {
-    let known = Known::shop();
-    assert_eq!(keys(&ask_at(&known, "/api/problems").await.1), ["r3:3306"]);
-    ask_at(&known, "/api/begin-downtime/r3/3306/ada/disk").await;
+    let backend = FakeBackend::shop();
+    assert_eq!(keys(&get_from(&backend, "/api/problems").await.1), ["r3:3306"]);
+    get_from(&backend, "/api/begin-downtime/r3/3306/ada/disk").await;
     for path in ["problems", "problems/shop"] {
-        assert_eq!(ask_at(&known, &format!("/api/{path}")).await.1, json!([]), "{path}");
+        assert_eq!(get_from(&backend, &format!("/api/{path}")).await.1, json!([]), "{path}");
     }
 }
 
@@ -212,12 +215,12 @@ async fn search_matches_address_cluster_name_and_server_id() {
     let mut shop = shop();
     let server = Arc::make_mut(&mut shop.picture).snapshot.servers.get_mut(&snapshot::addr("r2")).unwrap();
     server.last.as_mut().unwrap().identity.server_id = 7707;
-    let known = Known::new(vec![shop]);
+    let backend = FakeBackend::new(vec![shop]);
     let all = "p:3306 r1:3306 r3:3306 r2:3306";
     for (text, servers) in
         [("7707", "r2:3306"), ("770", ""), ("R2", "r2:3306"), ("Shop", all), ("p:33", all), ("3306", all)]
     {
-        let (_, found) = ask_at(&known, &format!("/api/search?s={text}")).await;
+        let (_, found) = get_from(&backend, &format!("/api/search?s={text}")).await;
         assert_eq!(keys(&found).join(" "), servers, "{text}");
     }
 }
@@ -225,9 +228,9 @@ async fn search_matches_address_cluster_name_and_server_id() {
 #[tokio::test]
 async fn submit_masters_returns_the_primarys_consul_keys() {
     let pairs = async |cluster: Cluster| {
-        let (_, told) = ask_of(cluster, "/api/submit-masters-to-kv-stores/shop").await;
+        let (_, response) = get_with(cluster, "/api/submit-masters-to-kv-stores/shop").await;
         let pair = |pair: &Value| format!("{}={}", pair["Key"].as_str().unwrap(), pair["Value"].as_str().unwrap());
-        told["Details"].as_array().unwrap().iter().map(pair).collect::<Vec<_>>()
+        response["Details"].as_array().unwrap().iter().map(pair).collect::<Vec<_>>()
     };
     let key = "mysql/master/shop";
     let wanted = ["=p:3306", "/hostname=p", "/port=3306", "/ipv4=192.0.2.1", "/ipv6="];

@@ -13,12 +13,12 @@ const MINUTES_10: u64 = 600_000;
 /// which has two replicas. Ten minutes ago, a relocation recovered from a failure of `m` and, if `made` is set, a
 /// failover promoted that server. Neither recovery has been acknowledged.
 fn dead(server: &str, made: Option<&str>) -> Cluster {
-    let mut seen = snapshot::Cluster::primary_and_replicas(2);
+    let mut fixture = snapshot::Cluster::primary_and_replicas(2);
     for (replica, source) in [("m", "p"), ("m1", "m"), ("m2", "m")].into_iter().filter(|_| server == "m") {
-        seen.add(replica);
-        seen.follow(replica, source);
+        fixture.add(replica);
+        fixture.follow(replica, source);
     }
-    let mut shop = cluster("shop", &mut seen);
+    let mut shop = cluster("shop", &mut fixture);
     let relocation = Earlier {
         record: "shop-relocation-1".to_owned(),
         lost: addr("m"),
@@ -50,31 +50,31 @@ fn dead(server: &str, made: Option<&str>) -> Cluster {
 
 #[tokio::test]
 async fn blocked_failover_names_the_recovery_in_cooldown() {
-    let all = ask("/api/audit-recovery/uid/shop-7").await.1;
+    let all = get("/api/audit-recovery/uid/shop-7").await.1;
     // The process of `p` is gone. If the last failover promoted `p`, Baton replaces it despite the cooldown.
     for (made, blocks) in [(None, false), (Some("r1"), true), (Some("p"), false)] {
-        let told = ask_of(dead("p", made), "/api/blocked-recoveries").await.1;
-        let told: Vec<_> = told.as_array().unwrap().iter().collect();
-        assert_eq!(told.len(), usize::from(blocks), "{made:?}: {told:?}");
-        for one in told {
+        let response = get_with(dead("p", made), "/api/blocked-recoveries").await.1;
+        let response: Vec<_> = response.as_array().unwrap().iter().collect();
+        assert_eq!(response.len(), usize::from(blocks), "{made:?}: {response:?}");
+        for one in response {
             assert_eq!((&one["FailedInstanceKey"]["Hostname"], &one["Analysis"]), (&json!("p"), &json!("DeadMaster")));
             assert_eq!(one["BlockingRecoveryId"], all[0]["Id"]);
         }
     }
-    let recent = ask_of(dead("p", Some("r1")), "/api/recently-active-cluster-recovery/shop").await.1;
+    let recent = get_with(dead("p", Some("r1")), "/api/recently-active-cluster-recovery/shop").await.1;
     let recent: Vec<_> = recent.as_array().unwrap().iter().map(|one| one["UID"].as_str().unwrap().to_owned()).collect();
     assert_eq!(recent, ["shop-relocation-1", "shop-7"], "each holds back the next of its kind");
 }
 
 #[tokio::test]
 async fn blocked_relocation_names_the_recovery_in_cooldown() {
-    let known = Known::new(vec![dead("m", None)]);
-    let told = ask_at(&known, "/api/blocked-recoveries/cluster/shop").await.1;
-    let before = ask_at(&known, "/api/audit-recovery/uid/shop-relocation-1").await.1;
-    let [one] = &told.as_array().unwrap()[..] else { panic!("{told}") };
+    let backend = FakeBackend::new(vec![dead("m", None)]);
+    let response = get_from(&backend, "/api/blocked-recoveries/cluster/shop").await.1;
+    let before = get_from(&backend, "/api/audit-recovery/uid/shop-relocation-1").await.1;
+    let [one] = &response.as_array().unwrap()[..] else { panic!("{response}") };
     let lost = (&one["FailedInstanceKey"]["Hostname"], &one["Analysis"]);
     assert_eq!(lost, (&json!("m"), &json!("DeadIntermediateMaster")));
     assert_eq!(one["BlockingRecoveryId"], before[0]["Id"]);
-    Arc::make_mut(&mut known.0.lock().unwrap()[0].picture).history.relocations[0].acknowledged = true;
-    assert_eq!(ask_at(&known, "/api/blocked-recoveries").await.1, json!([]));
+    Arc::make_mut(&mut backend.0.lock().unwrap()[0].picture).history.relocations[0].acknowledged = true;
+    assert_eq!(get_from(&backend, "/api/blocked-recoveries").await.1, json!([]));
 }

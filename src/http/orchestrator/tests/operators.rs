@@ -24,7 +24,7 @@ fn after_failover(change: impl FnOnce(&mut snapshot::Cluster)) -> Cluster {
 }
 
 async fn downtimed(cluster: Cluster) -> Vec<String> {
-    let mut servers = keys(&ask_of(cluster, "/api/downtimed/shop").await.1);
+    let mut servers = keys(&get_with(cluster, "/api/downtimed/shop").await.1);
     servers.sort();
     servers
 }
@@ -33,10 +33,10 @@ async fn downtimed(cluster: Cluster) -> Vec<String> {
 async fn replaced_primary_and_lost_replicas_are_downtimed() {
     let dead = after_failover(|servers| servers.fail("old", FailureKind::Refused));
     assert_eq!(downtimed(dead.clone()).await, ["lost:3306", "old:3306"]);
-    let (_, old) = ask_of(dead.clone(), "/api/instance/old/3306").await;
+    let (_, old) = get_with(dead.clone(), "/api/instance/old/3306").await;
     let fields = ["IsDowntimed", "DowntimeReason", "DowntimeEndTimestamp"].map(|field| &old[field]);
     assert_eq!(fields, [&json!(true), &json!("lost-in-recovery"), &json!("2027-01-02T03:04:05Z")]);
-    assert_eq!(ask_of(dead.clone(), "/api/problems").await.1, json!([]));
+    assert_eq!(get_with(dead.clone(), "/api/problems").await.1, json!([]));
     assert!(dead.picture.policy.rests(&addr("old")).is_none(), "Baton still fences and rejoins it");
 
     let returned_writable = after_failover(|_| {});
@@ -75,7 +75,7 @@ async fn downtime_ends_for_good_when_the_server_replicates_again() {
 async fn uptime_is_in_seconds_as_of_the_last_probe() {
     let mut servers = snapshot::Cluster::primary_and_replicas(1);
     servers.server("p").observation.setup.uptime = Some((12, Mono(servers.snapshot.at.0 - 5000)));
-    assert_eq!(ask_of(cluster("shop", &mut servers), "/api/master/shop").await.1["Uptime"], 17);
+    assert_eq!(get_with(cluster("shop", &mut servers), "/api/master/shop").await.1["Uptime"], 17);
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn timestamps_have_the_configured_format() {
         (Timestamps::Rfc3339, rfc3339, rfc3339),
     ] {
         let request = Request::get("/api/audit-recovery/cluster/shop").body(Body::empty()).unwrap();
-        let response = format.apply(router(Known::shop())).oneshot(request).await.unwrap();
+        let response = format.apply(router(FakeBackend::shop())).oneshot(request).await.unwrap();
         let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
         let recovery = serde_json::from_slice::<Value>(&body).unwrap()[0].take();
         assert_eq!(recovery["RecoveryStartTimestamp"], start, "{format:?}");
@@ -100,7 +100,7 @@ async fn calls_with_nothing_to_do_fail_where_they_do_in_orchestrator() {
     let mut servers = snapshot::Cluster::primary_and_replicas(1);
     servers.add("idle");
     servers.add("detached");
-    let known = Known::new(vec![cluster("shop", &mut servers)]);
+    let backend = FakeBackend::new(vec![cluster("shop", &mut servers)]);
     for (call, message) in [
         (
             "gtid-errant-reset-master",
@@ -116,13 +116,13 @@ async fn calls_with_nothing_to_do_fail_where_they_do_in_orchestrator() {
         ("reattach-replica", "instance does not seem to be detached: idle:3306"),
         ("reattach-replica-master-host", "instance does not seem to be detached: idle:3306"),
     ] {
-        let (status, response) = ask_at(&known, &format!("/api/{call}/idle/3306")).await;
+        let (status, response) = get_from(&backend, &format!("/api/{call}/idle/3306")).await;
         assert_eq!((status, &response["Message"]), (500, &json!(message)));
-        assert_eq!(ask_at(&known, &format!("/api/{call}/detached/3306")).await.0, 200, "{call}");
+        assert_eq!(get_from(&backend, &format!("/api/{call}/detached/3306")).await.0, 200, "{call}");
     }
     for call in ["reset-replica", "set-read-only"] {
-        assert_eq!(ask_at(&known, &format!("/api/{call}/idle/3306")).await.0, 200, "{call}");
+        assert_eq!(get_from(&backend, &format!("/api/{call}/idle/3306")).await.0, 200, "{call}");
     }
-    known.wishes();
-    assert_eq!((ask_at(&known, "/api/reattach-replica/r1/3306").await.0, known.wishes()), (500, Vec::new()));
+    backend.requests();
+    assert_eq!((get_from(&backend, "/api/reattach-replica/r1/3306").await.0, backend.requests()), (500, Vec::new()));
 }

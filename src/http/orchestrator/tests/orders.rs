@@ -5,44 +5,44 @@ use crate::testing::snapshot::addr;
 
 /// Builds a cluster in which each server replicates from the previous one.
 fn chain(name: &str, servers: &[&str]) -> Cluster {
-    let mut seen = snapshot::Cluster::default();
+    let mut fixture = snapshot::Cluster::default();
     for server in servers {
-        seen.add(server);
+        fixture.add(server);
     }
     for pair in servers.windows(2) {
-        seen.follow(pair[1], pair[0]);
+        fixture.follow(pair[1], pair[0]);
     }
-    seen.snapshot.primary = Some(addr(servers[0]));
-    cluster(name, &mut seen)
+    fixture.snapshot.primary = Some(addr(servers[0]));
+    cluster(name, &mut fixture)
 }
 
 /// Builds two clusters whose primaries sort in the opposite order from their resource names.
-fn garden_and_shop() -> Arc<Known> {
-    Known::new(vec![chain("garden", &["z-db-1", "z-db-9", "z-db-2"]), chain("shop", &["a-db-10", "db-1"])])
+fn garden_and_shop() -> Arc<FakeBackend> {
+    FakeBackend::new(vec![chain("garden", &["z-db-1", "z-db-9", "z-db-2"]), chain("shop", &["a-db-10", "db-1"])])
 }
 
-async fn told(known: &Arc<Known>, path: &str) -> Value {
-    ask_at(known, &format!("/api/{path}")).await.1
+async fn response(backend: &Arc<FakeBackend>, path: &str) -> Value {
+    get_from(backend, &format!("/api/{path}")).await.1
 }
 
 #[tokio::test]
 async fn clusters_are_sorted_by_primary_address() {
-    let known = garden_and_shop();
-    assert_eq!(told(&known, "clusters").await, json!(["a-db-10:3306", "z-db-1:3306"]));
-    assert_eq!(told(&known, "clusters-info").await[0]["ClusterAlias"], "shop");
-    assert_eq!(keys(&told(&known, "masters").await), ["a-db-10:3306", "z-db-1:3306"]);
-    for cluster in known.0.lock().unwrap().iter_mut() {
+    let backend = garden_and_shop();
+    assert_eq!(response(&backend, "clusters").await, json!(["a-db-10:3306", "z-db-1:3306"]));
+    assert_eq!(response(&backend, "clusters-info").await[0]["ClusterAlias"], "shop");
+    assert_eq!(keys(&response(&backend, "masters").await), ["a-db-10:3306", "z-db-1:3306"]);
+    for cluster in backend.0.lock().unwrap().iter_mut() {
         let servers = cluster.servers().cloned().collect();
         Arc::make_mut(&mut cluster.picture).policy.maintenance = servers;
     }
     let resting = ["a-db-10:3306", "db-1:3306", "z-db-1:3306", "z-db-9:3306", "z-db-2:3306"];
-    assert_eq!(keys(&told(&known, "downtimed").await), resting, "by cluster, then by distance from its master");
+    assert_eq!(keys(&response(&backend, "downtimed").await), resting, "by cluster, then by distance from its master");
 }
 
 #[tokio::test]
 async fn read_calls_accept_a_unique_substring_but_prefer_a_full_name() {
-    let known = garden_and_shop();
-    known.0.lock().unwrap().push(chain("crm", &["10.0.0.15"]));
+    let backend = garden_and_shop();
+    backend.0.lock().unwrap().push(chain("crm", &["10.0.0.15"]));
     for (hint, cluster) in [
         ("db-9", "garden"),
         ("A-DB", "shop"),
@@ -51,11 +51,11 @@ async fn read_calls_accept_a_unique_substring_but_prefer_a_full_name() {
         ("z-db-1", "garden"),
         ("10.0.0.15", "crm"),
     ] {
-        assert_eq!(told(&known, &format!("cluster-info/{hint}")).await["ClusterAlias"], cluster, "{hint}");
+        assert_eq!(response(&backend, &format!("cluster-info/{hint}")).await["ClusterAlias"], cluster, "{hint}");
     }
     for hint in ["db-7", "db-", "z-db", "10.0.0.1", "10.0.0.1:3306"] {
         let message = format!("Unable to determine cluster name. clusterHint={hint}");
-        assert_eq!(told(&known, &format!("cluster-info/{hint}")).await["Message"], message);
+        assert_eq!(response(&backend, &format!("cluster-info/{hint}")).await["Message"], message);
     }
 }
 
@@ -71,39 +71,39 @@ const CHANGES: [&str; 6] = [
 
 #[tokio::test]
 async fn name_of_unresponsive_cluster_never_selects_another_cluster() {
-    let known = Known::new(vec![
+    let backend = FakeBackend::new(vec![
         chain("shop-eu", &["shop-eu-1", "web-db-2"]),
         cluster("shop", &mut snapshot::Cluster::default()),
     ]);
     for call in CHANGES.into_iter().chain(["master/HINT"]) {
         let message = "no cluster that answers is called \"shop\": one is missing";
-        assert_eq!(told(&known, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
+        assert_eq!(response(&backend, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
     }
-    assert_eq!(known.wishes(), Vec::<String>::new());
-    assert_eq!(told(&known, "force-master-failover/shop-eu").await["Code"], "OK", "others are in nobody's way");
+    assert_eq!(backend.requests(), Vec::<String>::new());
+    assert_eq!(response(&backend, "force-master-failover/shop-eu").await["Code"], "OK", "others are in nobody's way");
 }
 
 #[tokio::test]
 async fn write_calls_require_a_full_cluster_name() {
-    let known = Known::new(vec![chain("shop-eu", &["web-db-1", "web-db-2", "10.0.0.15"])]);
+    let backend = FakeBackend::new(vec![chain("shop-eu", &["web-db-1", "web-db-2", "10.0.0.15"])]);
     for call in CHANGES {
         for hint in ["shop", "db-1:3306", "web-db", "10.0.0.1", "web-db-1:33"] {
             let message = format!(
                 "Unable to determine cluster name. clusterHint={hint} (a call that changes a cluster needs its full name)"
             );
-            assert_eq!(told(&known, &call.replace("HINT", hint)).await["Message"], message, "{call}");
+            assert_eq!(response(&backend, &call.replace("HINT", hint)).await["Message"], message, "{call}");
         }
-        assert_eq!(known.wishes(), Vec::<String>::new(), "{call}");
+        assert_eq!(backend.requests(), Vec::<String>::new(), "{call}");
         for hint in ["shop-eu", "web-db-1:3306", "WEB-DB-2", "10.0.0.15"] {
-            assert_eq!(told(&known, &call.replace("HINT", hint)).await["Code"], "OK", "{call} {hint}");
-            assert_eq!(known.wishes().len(), 1, "{call} {hint}");
+            assert_eq!(response(&backend, &call.replace("HINT", hint)).await["Code"], "OK", "{call} {hint}");
+            assert_eq!(backend.requests().len(), 1, "{call} {hint}");
         }
     }
-    let told_apart = told(&known, "force-master-failover/db-1/3306").await;
-    assert!(told_apart["Message"].as_str().unwrap().contains("=db-1:3306 "), "{told_apart}");
-    known.0.lock().unwrap().push(chain("crm", &["web-db-1"]));
+    let ambiguous = response(&backend, "force-master-failover/db-1/3306").await;
+    assert!(ambiguous["Message"].as_str().unwrap().contains("=db-1:3306 "), "{ambiguous}");
+    backend.0.lock().unwrap().push(chain("crm", &["web-db-1"]));
     let several = "web-db-1 means several clusters: prod/shop-eu, prod/crm; select one as NAMESPACE:NAME";
-    assert_eq!(told(&known, "force-master-failover/web-db-1").await["Message"], several);
+    assert_eq!(response(&backend, "force-master-failover/web-db-1").await["Message"], several);
 }
 
 fn in_namespace(namespace: &str, mut cluster: Cluster) -> Cluster {
@@ -114,14 +114,14 @@ fn in_namespace(namespace: &str, mut cluster: Cluster) -> Cluster {
 #[tokio::test]
 async fn name_of_clusters_in_two_namespaces_is_refused_with_the_choices() {
     let shops = [("a", "a-db"), ("b", "b-db")].map(|(namespace, host)| in_namespace(namespace, chain("shop", &[host])));
-    let known = Known::new(shops.into());
+    let backend = FakeBackend::new(shops.into());
     for call in CHANGES.into_iter().chain(["master/HINT"]) {
         let message = "shop means several clusters: a/shop, b/shop; select one as NAMESPACE:NAME";
-        assert_eq!(told(&known, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
+        assert_eq!(response(&backend, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
     }
-    assert_eq!(known.wishes(), Vec::<String>::new());
+    assert_eq!(backend.requests(), Vec::<String>::new());
     for hint in ["b:shop", "b%2Fshop", "b-db:3306"] {
-        assert_eq!(told(&known, &format!("master/{hint}")).await["Key"]["Hostname"], "b-db", "{hint}");
+        assert_eq!(response(&backend, &format!("master/{hint}")).await["Key"]["Hostname"], "b-db", "{hint}");
     }
 }
 
@@ -132,8 +132,8 @@ async fn alias_does_not_shadow_another_clusters_name() {
     {
         let mut other = in_namespace("a", chain("crm", &["a-db"]));
         Arc::make_mut(&mut other.registered).alias = Some(alias.to_owned());
-        let known = Known::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
-        assert_eq!(told(&known, &format!("master/{alias}")).await["Key"]["Hostname"], host, "{alias}");
+        let backend = FakeBackend::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
+        assert_eq!(response(&backend, &format!("master/{alias}")).await["Key"]["Hostname"], host, "{alias}");
     }
 }
 
@@ -141,9 +141,9 @@ async fn alias_does_not_shadow_another_clusters_name() {
 async fn shared_address_selects_the_cluster_that_probed_it_successfully() {
     let mut other = in_namespace("a", chain("crm", &["b-db"]));
     Arc::make_mut(&mut other.picture).snapshot.servers.values_mut().for_each(|state| state.last = None);
-    let known = Known::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
-    assert_eq!(told(&known, "cluster-info/b-db:3306").await["ClusterAlias"], "shop");
-    assert_eq!(told(&known, "instance/b-db/3306").await["SuggestedClusterAlias"], "shop");
+    let backend = FakeBackend::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
+    assert_eq!(response(&backend, "cluster-info/b-db:3306").await["ClusterAlias"], "shop");
+    assert_eq!(response(&backend, "instance/b-db/3306").await["SuggestedClusterAlias"], "shop");
 }
 
 /// orchestrator assumes port 3306, and its client adds no port to a cluster name.
@@ -158,21 +158,21 @@ async fn host_without_port_prefers_port_3306() {
         snapshot.primary = Some(server);
         cluster
     };
-    let known = Known::new(vec![at("crm", "db-1", 3307), at("shop", "db-1", 3306), at("garden", "db-2", 3307)]);
+    let backend = FakeBackend::new(vec![at("crm", "db-1", 3307), at("shop", "db-1", 3306), at("garden", "db-2", 3307)]);
     for (host, cluster) in [("db-1", "shop"), ("db-1:3307", "crm"), ("DB-2", "garden")] {
-        assert_eq!(told(&known, &format!("force-master-failover/{host}")).await["Code"], "OK", "{host}");
-        let wish = known.wishes().concat();
-        assert!(wish.contains(&format!("cluster_name: {cluster:?}")), "{host}: {wish}");
+        assert_eq!(response(&backend, &format!("force-master-failover/{host}")).await["Code"], "OK", "{host}");
+        let request = backend.requests().concat();
+        assert!(request.contains(&format!("cluster_name: {cluster:?}")), "{host}: {request}");
     }
-    known.0.lock().unwrap().push(at("web", "db-2", 3308));
+    backend.0.lock().unwrap().push(at("web", "db-2", 3308));
     let several = "db-2 means several clusters: prod/garden, prod/web; select one as NAMESPACE:NAME";
-    assert_eq!(told(&known, "force-master-failover/db-2").await["Message"], several);
+    assert_eq!(response(&backend, "force-master-failover/db-2").await["Message"], several);
 }
 
 #[tokio::test]
 async fn short_host_name_works_for_reads_but_not_for_writes() {
     let garden = chain("garden", &["db-1.example", "db-2.east.example", "10.0.0.1"]);
-    let known = Known::new(vec![garden, chain("shop", &["db-2.west.example", "db-3.example", "db-3"])]);
+    let backend = FakeBackend::new(vec![garden, chain("shop", &["db-2.west.example", "db-3.example", "db-3"])]);
     for (host, server) in [
         ("db-1", "db-1.example"),
         ("DB-1", "db-1.example"),
@@ -180,22 +180,22 @@ async fn short_host_name_works_for_reads_but_not_for_writes() {
         ("db-3", "db-3"),
         ("10.0.0.1", "10.0.0.1"),
     ] {
-        assert_eq!(told(&known, &format!("instance/{host}/3306")).await["Key"]["Hostname"], server, "{host}");
+        assert_eq!(response(&backend, &format!("instance/{host}/3306")).await["Key"]["Hostname"], server, "{host}");
     }
     for server in ["db/3306", "db-1/3307", "10.0/3306", "10.0.0/3306"] {
         let message = format!("Cannot read instance: {}", server.replace('/', ":"));
-        assert_eq!(told(&known, &format!("instance/{server}")).await["Message"], message);
+        assert_eq!(response(&backend, &format!("instance/{server}")).await["Message"], message);
     }
     let several = "db-2:3306 means several servers: db-2.east.example:3306, db-2.west.example:3306";
-    assert_eq!(told(&known, "tags/db-2/3306").await["Message"], several);
-    assert_eq!(told(&known, "stop-replica/db-1/3306").await["Message"], "Cannot read instance: db-1:3306");
-    assert_eq!(known.wishes(), Vec::<String>::new());
+    assert_eq!(response(&backend, "tags/db-2/3306").await["Message"], several);
+    assert_eq!(response(&backend, "stop-replica/db-1/3306").await["Message"], "Cannot read instance: db-1:3306");
+    assert_eq!(backend.requests(), Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn recoveries_are_listed_newest_first_in_pages_of_20() {
-    let known = garden_and_shop();
-    for (number, cluster) in known.0.lock().unwrap().iter_mut().enumerate() {
+    let backend = garden_and_shop();
+    for (number, cluster) in backend.0.lock().unwrap().iter_mut().enumerate() {
         let one = cluster.records[0].clone();
         let record = |day: usize| {
             let mut record = one.clone();
@@ -209,7 +209,7 @@ async fn recoveries_are_listed_newest_first_in_pages_of_20() {
     }
     for (list, day) in [("audit-recovery", "UID"), ("audit-failure-detection", "UID"), ("audit", "AuditTimestamp")] {
         let page = async |path: &str| {
-            let page = told(&known, path).await;
+            let page = response(&backend, path).await;
             let one = |one: &Value| one[day].as_str().unwrap().to_owned();
             page.as_array().unwrap().iter().map(one).collect::<Vec<_>>()
         };
@@ -222,7 +222,7 @@ async fn recoveries_are_listed_newest_first_in_pages_of_20() {
 
 #[tokio::test]
 async fn recoveries_are_derived_from_failover_records() {
-    let (_, all) = ask("/api/audit-recovery").await;
+    let (_, all) = get("/api/audit-recovery").await;
     let one = &all[0];
     assert_eq!((&one["UID"], &one["IsSuccessful"]), (&json!("shop-7"), &json!(true)));
     for id in ["Id", "LastDetectionId", "RelatedRecoveryId"] {
@@ -239,10 +239,10 @@ async fn recoveries_are_derived_from_failover_records() {
         "audit-recovery/id/1853070351733009",
         "audit-recovery/uid/shop-7",
     ] {
-        assert_eq!(ask(&format!("/api/{path}")).await.1, all, "{path}");
+        assert_eq!(get(&format!("/api/{path}")).await.1, all, "{path}");
     }
-    assert_eq!(ask("/api/audit-recovery/1").await.1, json!([]), "there is one page");
-    let (_, steps) = ask("/api/audit-recovery-steps/shop-7").await;
+    assert_eq!(get("/api/audit-recovery/1").await.1, json!([]), "there is one page");
+    let (_, steps) = get("/api/audit-recovery-steps/shop-7").await;
     assert_eq!((&steps[0]["AuditAt"], &steps[0]["Id"]), (&json!("2026-01-01 00:00:01"), &json!(1)));
 }
 
@@ -260,22 +260,22 @@ async fn recovery_ids_increase_with_time() {
     };
     // Each pair is the start of a record's UID and the second in which the record was created.
     shop.records = Arc::new([("00002", 2), ("00001", 3), ("fffff", 1), ("00003", 2)].iter().map(record).collect());
-    let known = Known::new(vec![shop]);
-    let all = told(&known, "audit-recovery").await;
+    let backend = FakeBackend::new(vec![shop]);
+    let all = response(&backend, "audit-recovery").await;
     let all = all.as_array().unwrap();
     assert_eq!(all.iter().map(|one| &one["UID"]).collect::<Vec<_>>(), ["00001", "00003", "00002", "fffff"]);
     let numbers: Vec<_> = all.iter().map(|one| one["Id"].as_u64().unwrap()).collect();
     assert!(numbers.is_sorted_by(|one, next| one > next) && numbers[0] < 1 << 53, "{numbers:?}");
     for one in all {
-        assert_eq!(told(&known, &format!("audit-recovery/id/{}", one["Id"])).await, json!([one]));
+        assert_eq!(response(&backend, &format!("audit-recovery/id/{}", one["Id"])).await, json!([one]));
     }
 }
 
 /// A script that configures a proxy from an incomplete list would remove the missing cluster from the proxy.
 #[tokio::test]
 async fn list_calls_fail_while_a_cluster_is_unresponsive() {
-    let known = garden_and_shop();
-    known.0.lock().unwrap().push(cluster("busy", &mut snapshot::Cluster::default()));
+    let backend = garden_and_shop();
+    backend.0.lock().unwrap().push(cluster("busy", &mut snapshot::Cluster::default()));
     for path in [
         "clusters",
         "clusters-info",
@@ -302,8 +302,8 @@ async fn list_calls_fail_while_a_cluster_is_unresponsive() {
         "tagged/busy-db/3306?tag=a",
         "audit/instance/busy-db/3306",
     ] {
-        let (status, told) = ask_at(&known, &format!("/api/{path}")).await;
-        assert_eq!((status, &told["Message"]), (500, &json!("one is missing")), "{path}: {told}");
+        let (status, response) = get_from(&backend, &format!("/api/{path}")).await;
+        assert_eq!((status, &response["Message"]), (500, &json!("one is missing")), "{path}: {response}");
     }
     for path in [
         "cluster/shop",
@@ -320,14 +320,14 @@ async fn list_calls_fail_while_a_cluster_is_unresponsive() {
         "tagged/db-1/3306?tag=a",
         "audit/instance/db-1/3306",
     ] {
-        assert_eq!(ask_at(&known, &format!("/api/{path}")).await.0, 200, "{path}");
+        assert_eq!(get_from(&backend, &format!("/api/{path}")).await.0, 200, "{path}");
     }
 }
 
 #[tokio::test]
 async fn audit_lists_operations_and_recoveries_with_their_requester() {
-    let known = Known::shop();
-    let all = told(&known, "audit").await;
+    let backend = FakeBackend::shop();
+    let all = response(&backend, "audit").await;
     let moved = json!({
         "AuditId": 1_853_115_649_228_800_u64, "AuditTimestamp": "2026-01-01 12:00:00", "AuditType": "Relocate",
         "AuditInstanceKey": { "Hostname": "r2", "Port": 3306 },
@@ -335,7 +335,7 @@ async fn audit_lists_operations_and_recoveries_with_their_requester() {
     });
     assert_eq!((all.as_array().unwrap().len(), &all[0]), (2, &moved));
     assert_eq!((&all[1]["AuditType"], &all[1]["AuditInstanceKey"]["Hostname"]), (&json!("DeadMaster"), &json!("old")));
-    assert_eq!(told(&known, "audit/instance/r2/3306").await, json!([moved]));
-    assert_eq!(told(&known, "audit/instance/old/3306").await, json!([all[1]]), "also of a server that is gone");
-    assert_eq!(told(&known, "audit/instance/r1/3306").await, json!([]));
+    assert_eq!(response(&backend, "audit/instance/r2/3306").await, json!([moved]));
+    assert_eq!(response(&backend, "audit/instance/old/3306").await, json!([all[1]]), "also of a server that is gone");
+    assert_eq!(response(&backend, "audit/instance/r1/3306").await, json!([]));
 }

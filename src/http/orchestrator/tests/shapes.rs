@@ -64,10 +64,11 @@ async fn responses_have_exactly_orchestrators_field_names() {
         ("status", "/Details", STATUS),
         ("status", "/Details/ActiveNode", NODE),
     ] {
-        let mut seen = snapshot::Cluster::primary_and_replicas(1);
-        seen.server("r1").observation.channels[0].receiver = Receiver::Stopped;
-        let (_, told) = ask_of(cluster("shop", &mut seen), &format!("/api/{path}")).await;
-        let fields = told.pointer(place).and_then(Value::as_object).unwrap_or_else(|| panic!("{path}{place}: {told}"));
+        let mut fixture = snapshot::Cluster::primary_and_replicas(1);
+        fixture.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+        let (_, response) = get_with(cluster("shop", &mut fixture), &format!("/api/{path}")).await;
+        let fields =
+            response.pointer(place).and_then(Value::as_object).unwrap_or_else(|| panic!("{path}{place}: {response}"));
         let fields: BTreeSet<_> = fields.keys().map(String::as_str).collect();
         assert_eq!(fields, names.split_whitespace().collect::<BTreeSet<_>>(), "{path}{place}");
     }
@@ -89,8 +90,8 @@ async fn past_recovery_reports_the_details_in_its_record() {
     };
     let managed = [wrote("other", "2026-01-01T01:00:00Z"), wrote(ANNOTATION_ACKNOWLEDGED_BY, "2026-01-01T02:00:00Z")];
     record.metadata.managed_fields = serde_json::from_value(json!(managed)).unwrap();
-    let (_, told) = ask_of(shop, "/api/audit-recovery").await;
-    let (recovery, failure) = (&told[0], &told[0]["AnalysisEntry"]);
+    let (_, response) = get_with(shop, "/api/audit-recovery").await;
+    let (recovery, failure) = (&response[0], &response[0]["AnalysisEntry"]);
     assert_eq!(recovery["AcknowledgedAt"], "2026-01-01T02:00:00Z");
     assert_eq!(recovery["SuccessorAlias"], "reports");
     assert_eq!((&failure["CountReplicas"], &failure["Replicas"][1]["Hostname"]), (&json!(2), &json!("r1")));

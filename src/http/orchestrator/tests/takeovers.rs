@@ -12,7 +12,7 @@ use crate::{
 
 /// Builds the cluster `shop` and applies `change`. Initially, `p` has the replicas `r1` and `r2`, and `r1` has the
 /// replica `below`.
-fn shop_with(change: impl FnOnce(&mut snapshot::Cluster, &mut Policy)) -> Arc<Known> {
+fn shop_with(change: impl FnOnce(&mut snapshot::Cluster, &mut Policy)) -> Arc<FakeBackend> {
     let (mut servers, mut policy) = (snapshot::Cluster::primary_and_replicas(2), policy());
     servers.add("below");
     servers.follow("below", "r1");
@@ -24,25 +24,25 @@ fn shop_with(change: impl FnOnce(&mut snapshot::Cluster, &mut Policy)) -> Arc<Kn
     }
     let mut shop = cluster("shop", &mut servers);
     Arc::make_mut(&mut shop.picture).policy = Policy { cluster_name: "shop".to_owned(), ..policy };
-    Known::new(vec![shop])
+    FakeBackend::new(vec![shop])
 }
 
-async fn assert_refused(known: &Arc<Known>, path: &str, text: &str) {
-    let (status, response) = ask_at(known, &format!("/api/{path}")).await;
-    assert_eq!((status, known.wishes()), (500, Vec::new()), "{path}: {response}");
+async fn assert_refused(backend: &Arc<FakeBackend>, path: &str, text: &str) {
+    let (status, response) = get_from(backend, &format!("/api/{path}")).await;
+    assert_eq!((status, backend.requests()), (500, Vec::new()), "{path}: {response}");
     assert!(response["Message"].as_str().unwrap().contains(text), "{path}: {response}");
 }
 
-async fn assert_requests(known: &Arc<Known>, path: &str, text: &str) {
-    let (status, response) = ask_at(known, &format!("/api/{path}")).await;
-    let requests = known.wishes().concat();
+async fn assert_requests(backend: &Arc<FakeBackend>, path: &str, text: &str) {
+    let (status, response) = get_from(backend, &format!("/api/{path}")).await;
+    let requests = backend.requests().concat();
     assert!(status == 200 && requests.contains(text), "{path}: {response} {requests}");
     assert_eq!(response["Details"]["SuccessorKey"]["Hostname"], "p", "{path} responds with the record");
 }
 
 #[tokio::test]
 async fn accepted_calls_become_a_switchover_or_a_failover() {
-    let known = shop_with(|_, _| {});
+    let backend = shop_with(|_, _| {});
     for hint in ["shop", "p/3306"] {
         for (path, request) in [
             ("graceful-master-takeover/HINT/r1/3306", "to: Some(\"r1:3306\")"),
@@ -51,7 +51,7 @@ async fn accepted_calls_become_a_switchover_or_a_failover() {
             ("force-master-failover/HINT", "candidate: None"),
             ("force-master-takeover/HINT/r1/3306", "candidate: Some(\"r1:3306\")"),
         ] {
-            assert_requests(&known, &path.replace("HINT", hint), request).await;
+            assert_requests(&backend, &path.replace("HINT", hint), request).await;
         }
     }
 }
@@ -62,31 +62,32 @@ async fn graceful_takeover_without_a_target_needs_a_single_replica() {
     for path in ["graceful-master-takeover/shop", "graceful-master-takeover/p/3306", "graceful-master-takeover/shop/"] {
         assert_refused(&shop_with(|_, _| {}), path, text).await;
     }
-    let with = |replicas| Known::new(vec![cluster("shop", &mut snapshot::Cluster::primary_and_replicas(replicas))]);
+    let with =
+        |replicas| FakeBackend::new(vec![cluster("shop", &mut snapshot::Cluster::primary_and_replicas(replicas))]);
     assert_requests(&with(1), "graceful-master-takeover/shop", "to: Some(\"r1:3306\")").await;
     assert_refused(&with(0), "graceful-master-takeover-auto/shop", "Master p:3306 doesn't seem to have replicas").await;
 }
 
 #[tokio::test]
 async fn target_must_be_a_direct_replica() {
-    let known = shop_with(|_, _| {});
+    let backend = shop_with(|_, _| {});
     for call in ["graceful-master-takeover", "graceful-master-takeover-auto"] {
         for target in ["below", "p", "unknown"] {
             let text = format!("{target}:3306 must be directly replicating from the master p:3306");
-            assert_refused(&known, &format!("{call}/shop/{target}/3306"), &text).await;
+            assert_refused(&backend, &format!("{call}/shop/{target}/3306"), &text).await;
         }
     }
     let text = "You may only promote a direct child of the master p:3306. The master of below:3306 is r1:3306.";
-    assert_refused(&known, "force-master-takeover/shop/below/3306", text).await;
-    assert_refused(&known, "force-master-takeover/shop/unknown/3306", "Instance not found").await;
+    assert_refused(&backend, "force-master-takeover/shop/below/3306", text).await;
+    assert_refused(&backend, "force-master-takeover/shop/unknown/3306", "Instance not found").await;
 }
 
 #[tokio::test]
 async fn forced_calls_that_orchestrator_lacks_are_refused() {
-    let known = shop_with(|_, _| {});
+    let backend = shop_with(|_, _| {});
     for hint in ["shop", "p/3306"] {
-        assert_refused(&known, &format!("force-master-takeover/{hint}"), "needs a target").await;
-        assert_refused(&known, &format!("force-master-failover/{hint}/r1/3306"), "takes no target").await;
+        assert_refused(&backend, &format!("force-master-takeover/{hint}"), "needs a target").await;
+        assert_refused(&backend, &format!("force-master-failover/{hint}/r1/3306"), "takes no target").await;
     }
 }
 
@@ -113,15 +114,15 @@ async fn sibling_that_cannot_be_moved_needs_a_downtime() {
     let (path, text) =
         ("graceful-master-takeover/shop/r1/3306", "cannot take over all of its siblings. Error: r2:3306");
     for fault in faults {
-        let known = shop_with(fault);
-        assert_refused(&known, path, text).await;
-        ask_at(&known, "/api/begin-downtime/r2/3306/ada/broken").await;
-        assert_requests(&known, path, "Switchover(").await;
+        let backend = shop_with(fault);
+        assert_refused(&backend, path, text).await;
+        get_from(&backend, "/api/begin-downtime/r2/3306/ada/broken").await;
+        assert_requests(&backend, path, "Switchover(").await;
     }
     assert_refused(&shop_with(faults[0]), "graceful-master-takeover-auto/shop", text).await;
     let locked = shop_with(|_, _| {});
-    ask_at(&locked, "/api/begin-maintenance/r2/3306/ada/upgrade").await;
-    locked.wishes();
+    get_from(&locked, "/api/begin-maintenance/r2/3306/ada/upgrade").await;
+    locked.requests();
     assert_refused(&locked, path, text).await;
 }
 
@@ -130,8 +131,8 @@ async fn co_primaries_and_read_only_primaries_are_refused_as_in_orchestrator() {
     let pair = shop_with(|servers, _| {
         let executed = servers.server("p").observation.executed.clone();
         servers.follow("p", "r2");
-        let seen = &mut servers.server("p").observation;
-        (seen.settings.read_only, seen.settings.super_read_only, seen.executed) = (false, false, executed);
+        let fixture = &mut servers.server("p").observation;
+        (fixture.settings.read_only, fixture.settings.super_read_only, fixture.executed) = (false, false, executed);
     });
     for path in
         ["graceful-master-takeover/shop/r2/3306", "graceful-master-takeover-auto/shop", "force-master-failover/shop"]
@@ -181,7 +182,7 @@ async fn promotion_in_another_region_or_zone_is_refused_in_orchestrators_words()
 
 #[tokio::test]
 async fn recover_does_not_replace_a_primary_that_is_only_unreachable() {
-    let known = shop_with(|servers, _| {
+    let backend = shop_with(|servers, _| {
         servers.fail("p", FailureKind::Silent);
         for name in ["r1", "r2"] {
             let replica = servers.server(name);
@@ -189,7 +190,7 @@ async fn recover_does_not_replace_a_primary_that_is_only_unreachable() {
             replica.observation.channels[0].heartbeat_interval_ms = Some(0);
         }
     });
-    let analyses = ask_at(&known, "/api/replication-analysis/instance/p/3306").await.1;
+    let analyses = get_from(&backend, "/api/replication-analysis/instance/p/3306").await.1;
     assert_eq!(analyses["Details"][0]["Analysis"], "UnreachableMasterWithLaggingReplicas");
-    assert_refused(&known, "recover/p/3306", "Recovery not attempted").await;
+    assert_refused(&backend, "recover/p/3306", "Recovery not attempted").await;
 }
