@@ -96,7 +96,7 @@ struct Target {
 impl Target {
     fn config(self) -> anyhow::Result<Config> {
         if !self.database.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
-            bail!("a database's name may have letters, digits and underscores only");
+            bail!("--database may contain only letters, digits and underscores");
         }
         let Self { addresses, writers, rate, user, password, database } = self;
         Ok(Config { writers, rate, user, password, database, ..Config::new(addresses) })
@@ -121,19 +121,21 @@ async fn run(config: Config, bound: Duration, until_file: Option<PathBuf>, out: 
         sleep(Duration::from_millis(50)).await;
     }
     let history = writers.stop().await;
-    std::fs::write(&out, serde_json::to_vec(&history)?).with_context(|| format!("cannot write {}", out.display()))?;
+    std::fs::write(&out, serde_json::to_vec(&history)?)
+        .with_context(|| format!("failed to write {}", out.display()))?;
     println!("{}", serde_json::to_string_pretty(&history.summary())?);
     Ok(())
 }
 
 async fn check_file(config: &Config, path: &PathBuf) -> anyhow::Result<()> {
-    let text = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let history: History = serde_json::from_slice(&text).with_context(|| format!("no history: {}", path.display()))?;
-    let addr = config.addresses.first().context("no address to check")?;
+    let text = std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))?;
+    let history: History = serde_json::from_slice(&text)
+        .with_context(|| format!("failed to parse the history file {}", path.display()))?;
+    let addr = config.addresses.first().context("--addresses is empty")?;
     let verdict = check(config, addr, &history).await?;
     println!("{}", serde_json::to_string_pretty(&verdict)?);
     if !verdict.lost.is_empty() {
-        bail!("{} acknowledged rows are missing", verdict.lost.len());
+        bail!("{} confirmed writes are missing on {addr}", verdict.lost.len());
     }
     Ok(())
 }
@@ -150,7 +152,7 @@ struct Marked {
 }
 
 async fn serve(config: Config, listen: SocketAddr) -> anyhow::Result<()> {
-    let first = config.addresses.first().context("no address to write to")?.clone();
+    let first = config.addresses.first().context("--addresses is empty")?.clone();
     let served = Arc::new(Served { writers: Writers::start(config).await?, first });
     let router = Router::new()
         .route("/healthz", get(|| async { "ok" }))
@@ -159,7 +161,8 @@ async fn serve(config: Config, listen: SocketAddr) -> anyhow::Result<()> {
         .route("/mark", post(mark))
         .route("/check", post(check_live))
         .with_state(served);
-    let listener = tokio::net::TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
+    let listener =
+        tokio::net::TcpListener::bind(listen).await.with_context(|| format!("failed to listen on {listen}"))?;
     let mut terminate = signal(SignalKind::terminate())?;
     axum::serve(listener, router).with_graceful_shutdown(async move { terminate.recv().await.unwrap_or(()) }).await?;
     Ok(())

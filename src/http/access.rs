@@ -153,11 +153,14 @@ impl Access {
         if let Some(why) = browser::refusal(&parts.headers, changes) {
             return Err(Refusal::Forbidden(why.to_owned()));
         }
-        let peer = parts.extensions.get::<Peer>().ok_or(Refusal::Unavailable("nobody can tell who asks"))?;
+        let peer =
+            parts.extensions.get::<Peer>().ok_or(Refusal::Unavailable("failed to determine the client address"))?;
         let caller = self.identify(peer, &parts.headers).await?;
         if changes && !caller.power {
             let name = caller.name.unwrap_or_default();
-            return Err(Refusal::Forbidden(format!("{name} may only read, and this may change something")));
+            return Err(Refusal::Forbidden(format!(
+                "user {name} has read-only access, and this request requires write permission"
+            )));
         }
         Ok(caller)
     }
@@ -168,8 +171,12 @@ impl Access {
             && proxies.include(peer)
         {
             let identity = proxies.identity(headers);
-            let (name, groups) =
-                identity.ok_or_else(|| Refusal::Forbidden("the proxy does not tell who asks".to_owned()))?;
+            let (name, groups) = identity.ok_or_else(|| {
+                Refusal::Forbidden(
+                    "the proxy must send exactly one user header (--api-user-header) and at most one groups header"
+                        .to_owned(),
+                )
+            })?;
             return self.named(from, name, &groups);
         }
         if let Some(name) = &peer.certificate {
@@ -177,30 +184,36 @@ impl Access {
         }
         match &self.authenticator {
             Authenticator::None if browser::host_is_loopback(headers) => Ok(Caller { name: None, from, power: true }),
-            Authenticator::None => {
-                Err(Refusal::Forbidden("without users only localhost and loopback addresses are answered".to_owned()))
-            }
+            Authenticator::None => Err(Refusal::Forbidden(
+                "authentication is disabled, so the Host header must be localhost or a loopback address".to_owned(),
+            )),
             Authenticator::Basic(users) => match Credentials::with(headers) {
                 Credentials::Password(name, password) => self.by_password(users, from, name, password).await,
                 Credentials::Token(_) | Credentials::Nothing => {
-                    Err(Refusal::Unauthenticated("a user and a password are wanted"))
+                    Err(Refusal::Unauthenticated("authentication required: send a user name and password"))
                 }
             },
             Authenticator::Token(tokens) => match Credentials::with(headers).token() {
                 Some(token) => self.by_token(tokens, from, &token).await,
-                None => Err(Refusal::Unauthenticated("a token of Kubernetes is wanted, as a bearer or as a password")),
+                None => Err(Refusal::Unauthenticated(
+                    "authentication required: send a Kubernetes token as a bearer token or as the password",
+                )),
             },
-            Authenticator::Proxy(_) => {
-                Err(Refusal::Forbidden("ask through the proxy, which tells who you are".to_owned()))
+            Authenticator::Proxy(_) => Err(Refusal::Forbidden(
+                "the request did not come from a trusted proxy (--api-proxies); connect through the proxy".to_owned(),
+            )),
+            Authenticator::Certificate => {
+                Err(Refusal::Forbidden("authentication required: present a TLS client certificate".to_owned()))
             }
-            Authenticator::Certificate => Err(Refusal::Forbidden("a client certificate is wanted".to_owned())),
         }
     }
 
     /// Validates the name of an authenticated user and determines whether the user has write permission.
     fn named(&self, from: IpAddr, name: String, groups: &[String]) -> Result<Caller, Refusal> {
         if name.is_empty() || name.len() > NAME_LEN_MAX || name.contains(char::is_control) {
-            return Err(Refusal::Forbidden("this is no name of a user".to_owned()));
+            return Err(Refusal::Forbidden(
+                "the user name is empty, too long or contains control characters".to_owned(),
+            ));
         }
         Ok(Caller { power: self.power.includes(&name, groups), name: Some(name), from })
     }
@@ -221,8 +234,11 @@ impl Access {
             let _first = queue.acquire().await.ok()?;
             permit.await
         };
-        let permit =
-            timeout(QUEUE_TIMEOUT, permit).await.ok().flatten().ok_or(Refusal::Unavailable("too many ask at once"))?;
+        let permit = timeout(QUEUE_TIMEOUT, permit)
+            .await
+            .ok()
+            .flatten()
+            .ok_or(Refusal::Unavailable("too many concurrent logins; try again"))?;
         self.check_rate_limit(key)?;
         self.failures.count(key);
         Ok(permit)
@@ -235,20 +251,20 @@ impl Access {
         name: String,
         password: SecretString,
     ) -> Result<Caller, Refusal> {
-        const WRONG: Refusal = Refusal::Unauthenticated("the user or the password is wrong");
+        const WRONG: Refusal = Refusal::Unauthenticated("incorrect user name or password");
         if name.len() > NAME_LEN_MAX {
             return Err(WRONG);
         }
         let key = LoginKey::new(from, &name);
         self.check_rate_limit(&key)?;
         let unread = |error: std::io::Error| {
-            tracing::error!("users of the API cannot log in: {error}");
-            Refusal::Unavailable("the users cannot be read")
+            tracing::error!(%error, "failed to read the API password file; users cannot log in");
+            Refusal::Unavailable("failed to read the password file (--api-users); see the operator's log")
         };
         if !users.is_cached(&name, &password).await.map_err(unread)? {
             let permit = self.attempt(&key, users.permit()).await?;
             if !users.verify(&name, password, permit).await.map_err(unread)? {
-                tracing::warn!(%from, "somebody at {from} gave a wrong user or password for the API");
+                tracing::warn!(%from, "API login failed: incorrect user name or password");
                 return Err(WRONG);
             }
             self.failures.uncount(&key);
@@ -266,11 +282,11 @@ impl Access {
                 let response = tokens.review(token, permit).await;
                 let response = response.map_err(|error| {
                     self.failures.uncount(&key);
-                    tracing::warn!("tokens for the API cannot be reviewed: {error}");
-                    Refusal::Unavailable("the api server does not tell whose token this is")
+                    tracing::warn!(%error, "failed to review an API token with the Kubernetes API server");
+                    Refusal::Unavailable("failed to verify the token with the Kubernetes API server; try again")
                 });
                 let Some(holder) = response? else {
-                    tracing::warn!(%from, "somebody at {from} gave a token for the API that is nobody's");
+                    tracing::warn!(%from, "API login failed: invalid token");
                     return Err(Refusal::Unauthenticated("the token is not valid"));
                 };
                 self.failures.uncount(&key);
@@ -278,7 +294,10 @@ impl Access {
             }
         };
         if !holder.reads {
-            return Err(Refusal::Forbidden(format!("{} may not get all mysqlclusters that are served", holder.name)));
+            return Err(Refusal::Forbidden(format!(
+                "user {} needs RBAC permission to get mysqlclusters in every namespace that this operator manages",
+                holder.name
+            )));
         }
         Ok(Caller { name: Some(holder.name), from, power: holder.changes })
     }
@@ -295,7 +314,7 @@ async fn admit(State(access): State<Arc<Access>>, request: Request, next: Next) 
                 log_write_request(&parts, &caller);
                 run_to_completion(permit, caller::scope(caller, next.run(Request::from_parts(parts, body)))).await
             }
-            Err(_) => Refusal::Unavailable("too many changes are under way").into_response(),
+            Err(_) => Refusal::Unavailable("too many concurrent write requests; try again").into_response(),
         },
         Ok(caller) => caller::scope(caller, next.run(Request::from_parts(parts, body))).await,
         Err(refusal) => refusal.into_response(),
@@ -315,16 +334,20 @@ async fn run_to_completion(
         response
     };
     let response = tokio::spawn(response).await;
-    response
-        .unwrap_or_else(|_| Refusal::Unavailable("the operator failed at this: it may be done in part").into_response())
+    response.unwrap_or_else(|_| {
+        Refusal::Unavailable(
+            "internal error in the operator; the request may have been partly applied, so check before you retry",
+        )
+        .into_response()
+    })
 }
 
 /// Logs the user, address and path of a write request for the audit trail.
 fn log_write_request(parts: &Parts, caller: &Caller) {
-    let user = caller.name.as_deref().unwrap_or("somebody");
+    let user = caller.name.as_deref().unwrap_or("anonymous");
     let from = parts.extensions.get::<Peer>().map(|peer| peer.address.to_string()).unwrap_or_default();
     let call = parts.uri.path();
-    tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "{user} at {from} asks for {call:.200}");
+    tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "received an API write request");
 }
 
 #[cfg(test)]

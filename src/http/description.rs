@@ -17,48 +17,52 @@ use super::{
 /// Version of orchestrator whose API Baton implements.
 const VERSION: &str = "3.2.6";
 
-const ABOUT: &str = "\
-Every call is a GET, and HEAD is answered too. Old names (start-slave, enslave-siblings) mean the new ones, and a slash at the \
-end means nothing. docs/orchestrator-api.md explains it, docs/api-access.md who may use it.";
+const ABOUT: &str = "Every call is a GET; HEAD is also accepted and changes nothing. Old names such as start-slave and \
+     enslave-siblings are aliases of the current ones, and a trailing slash is ignored. See \
+     docs/orchestrator-api.md for the calls and docs/api-access.md for authentication.";
 
 /// Name and description of each parameter, and whether it is an integer.
 const PARAMETERS: &[(&str, &str, bool)] = &[
-    ("alias", "The other name; empty: its own again", false),
-    ("below", "Host of the server that is to be the source", false),
-    ("below_port", "Port of that server", true),
-    ("binlog", "The binary log to go on to; by default the next", false),
-    ("code", "HTTP status of a replica of the operator that does not lead", true),
-    ("comment", "Why; has to be there", false),
-    ("config", "Name of a file with settings of orchestrator", false),
-    ("hint", "A cluster: its name, or host:port of one of its servers; to read, a part of that will do", false),
-    ("host", "Host name or address of a server", false),
-    ("id", "The number that lists tell", true),
-    ("instances", "Servers, with commas between them; without a port 3306 is meant", false),
-    ("length", "For how long: 30s, 10m, 2h, 3d or 1w", false),
-    ("log", "The oldest binary log that stays", false),
-    ("name", "Name of a tag", false),
-    ("owner", "Who wants it", false),
-    ("page", "Which 20 entries; the first are 0", true),
-    ("pattern", "Only replicas whose host:port it matches: a regular expression", false),
-    ("pool", "Name of a pool", false),
-    ("port", "Port of that server", true),
-    ("q", "The statement that the threads are to be stopped for", false),
-    ("reason", "Why", false),
-    ("replica", "A part of the name of a pod of the operator", false),
-    ("rule", "must, prefer, neutral, prefer_not or must_not", false),
-    ("s", "A part of a name, an address or a version", false),
-    ("seconds", "How far it is to lag behind; 0: not on purpose", true),
-    ("skipProcesses", "true: without hooks", false),
+    ("alias", "New alias of the cluster; an empty value removes the alias", false),
+    ("below", "Host of the new replication source", false),
+    ("below_port", "Port of the server that the preceding parameter names", true),
+    ("binlog", "Binary log to rotate to; by default the next one", false),
+    ("code", "HTTP status to return if this operator replica is not the leader", true),
+    ("comment", "Comment to record with the acknowledgment; required", false),
+    ("config", "Name of an orchestrator configuration file", false),
     (
-        "tag",
-        "name or name=value; tagged takes several with commas between them, and ~ before one that is not to be there",
+        "hint",
+        "Name of a cluster, or host:port of one of its servers; read calls also accept a unique part of an address",
         false,
     ),
-    ("text", "A part of a name, an address or a version", false),
-    ("to", "Host of the server that is to be the primary", false),
-    ("to_port", "Port of that server", true),
+    ("host", "Host name or address of a server", false),
+    ("id", "Numeric ID of a recovery or maintenance, as returned by the list calls", true),
+    ("instances", "Comma-separated servers; the default port is 3306", false),
+    ("length", "Duration, such as 30s, 10m, 2h, 3d or 1w", false),
+    ("log", "Oldest binary log to keep", false),
+    ("name", "Name of a tag", false),
+    ("owner", "Owner of the downtime or maintenance", false),
+    ("page", "Page number, starting at 0; a page has 20 entries", true),
+    ("pattern", "Regular expression that selects replicas by host:port", false),
+    ("pool", "Name of a pool", false),
+    ("port", "Port of the server that the preceding parameter names", true),
+    ("q", "SQL statement that requires stopped replication threads", false),
+    ("reason", "Reason for the downtime or maintenance", false),
+    ("replica", "Part of the name of an operator pod", false),
+    ("rule", "Promotion rule: must, prefer, neutral, prefer_not or must_not", false),
+    ("s", "Text to search for in names, addresses and versions", false),
+    ("seconds", "Replication delay in seconds; 0 removes the delay", true),
+    ("skipProcesses", "If true, hooks are skipped", false),
+    (
+        "tag",
+        "Tag as name or name=value; the tagged call accepts a comma-separated list, in which ~ negates a tag",
+        false,
+    ),
+    ("text", "Text to search for in names, addresses and versions", false),
+    ("to", "Host of the server to promote", false),
+    ("to_port", "Port of the server that the preceding parameter names", true),
     ("uid", "Name of a MysqlFailover", false),
-    ("unacknowledged", "true: only those of which nobody took note", false),
+    ("unacknowledged", "If true, only unacknowledged recoveries are listed", false),
     ("value", "Value of a tag", false),
 ];
 
@@ -102,8 +106,8 @@ fn document() -> Document {
         servers: json!([{ "url": PREFIX.trim_end_matches('/') }]),
         security: json!([{}, { "password": [] }, { "token": [] }, { "certificate": [] }]),
         tags: json!([
-            { "name": "reads", "description": "For everybody who may use the API" },
-            { "name": "changes", "description": "For users with the power to change something" },
+            { "name": "reads", "description": "Available to every user of the API" },
+            { "name": "changes", "description": "Require write permission" },
         ]),
         paths,
         components: json!({
@@ -113,7 +117,7 @@ fn document() -> Document {
                 "certificate": { "type": "mutualTLS" },
             },
             "responses": { "Error": {
-                "description": "Why not, as the message; only leader-check has a text alone",
+                "description": "Error, with the reason in Message; only leader-check returns a plain string instead",
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
             }},
             "parameters": parameters(),
@@ -141,7 +145,7 @@ fn operation(call: &Call, schemas: &mut SchemaGenerator) -> Value {
     let mut responses = json!({ "default": { "$ref": "#/components/responses/Error" } });
     if let Some(schema) = answer(call.answer, schemas) {
         let content = json!({ "application/json": { "schema": schema } });
-        responses["200"] = json!({ "description": "Done", "content": content });
+        responses["200"] = json!({ "description": "Success", "content": content });
     }
     let mut operation = json!({
         "operationId": named.join("_"),

@@ -278,7 +278,7 @@ async fn guard(request: Request, next: Next) -> Response {
     if kind.is_some_and(|kind| kind == "application/json") {
         return response;
     }
-    error("there is no such path, or a part of it is no number")
+    error("unknown API path, or a numeric path parameter is not a valid number")
 }
 
 #[derive(Debug, Serialize)]

@@ -31,10 +31,11 @@ impl FromStr for Named {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (name, servers) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
+        let (name, servers) =
+            text.split_once('=').ok_or_else(|| format!("invalid cluster {text:?}; expected NAME=HOST:PORT"))?;
         let servers: Vec<_> = servers.split(',').map(|server| server.trim().to_owned()).collect();
         if servers.iter().any(String::is_empty) {
-            return Err(format!("{text:?} names no server"));
+            return Err(format!("{text:?} has an empty server address"));
         }
         Ok(Self { name: name.trim().to_owned(), servers })
     }
@@ -73,8 +74,8 @@ fn problem(cluster: &Named) -> Option<String> {
     let name = cluster.name.trim();
     if !is_cluster_name(name) || name.len() > NAME_LEN_MAX {
         return Some(format!(
-            "{:?} cannot be the name of a cluster: use at most {NAME_LEN_MAX} letters, digits, dots, underscores and dashes, \
-             with a letter or digit at each end. Give another name with --cluster (orchestrator) or --name (MHA)",
+            "invalid cluster name {:?}: use at most {NAME_LEN_MAX} letters, digits, dots, underscores and dashes, \
+             with a letter or digit at each end; set another name with --cluster (orchestrator) or --name (MHA)",
             shortened(name)
         ));
     }

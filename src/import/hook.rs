@@ -66,13 +66,14 @@ pub(super) fn hooks(
             None => left_out = true,
             Some((_, Err(problem))) => {
                 left_out = true;
-                report.note(setting, format!("left out {name}: {problem}"));
+                report.note(setting, format!("omitted {name}: {problem}"));
             }
             Some((image, Ok(command))) => {
                 let obstacle = container::obstacle(&script.source);
                 works = obstacle.is_none();
                 if let Some(obstacle) = obstacle {
-                    let effect = if script.aborts { "fail and refuse every operation that runs it" } else { "fail" };
+                    let effect =
+                        if script.aborts { "fail and abort every failover or switchover that runs it" } else { "fail" };
                     report.note(setting, format!("{name} is likely to {effect}: {obstacle}"));
                 }
                 names.push(name);
@@ -84,22 +85,23 @@ pub(super) fn hooks(
         }
     }
     for (setting, names) in generated {
-        report.value(setting, if names.is_empty() { "left out".to_owned() } else { names.join(", ") });
+        report.value(setting, if names.is_empty() { "omitted".to_owned() } else { names.join(", ") });
     }
     if !hooks.is_empty() {
         report.next.push(format!(
-            "hooks: review the commands ({}), also for passwords. They run without root in a container that has only what its \
-             image has, each for {TIMEOUT} at most; an exit code other than 0 is a failure. The chart needs jobs.enabled=true",
+            "hooks: review the imported commands ({}), and check them for passwords. Each runs as a non-root user in \
+             the hook image with a timeout of {TIMEOUT}, and fails on a nonzero exit code. Set jobs.enabled=true in \
+             the Helm chart",
             hooks.len()
         ));
     }
     if left_out {
         let text = match options.hook_image {
             None => {
-                "hooks: all commands are left out: give --hook-image with an image that has your scripts. What led clients to \
-                 a new primary must do so again, or spec.routing instead"
+                "hooks: all commands were omitted; pass --hook-image with an image that contains your scripts. If a \
+                 script routed clients to the new primary, import it or configure spec.routing instead"
             }
-            Some(_) => "hooks: some commands are left out, see above",
+            Some(_) => "hooks: some commands were omitted; see the notes above",
         };
         report.next.push(text.to_owned());
     }
@@ -110,16 +112,18 @@ pub(super) fn hooks(
 /// of hooks generated so far.
 fn command(script: &Script, count: usize, known: &[&str], options: &Options) -> Result<String, String> {
     if count >= HOOKS_MAX {
-        return Err(format!("a cluster has {HOOKS_MAX} hooks at most"));
+        return Err(format!("a cluster is limited to {HOOKS_MAX} hooks"));
     }
     let command = container::argument(script.text.as_ref().map_err(String::clone)?);
     if command.len() > COMMAND_LEN_MAX {
-        return Err(format!("it is longer than {COMMAND_LEN_MAX} characters; put it into the image"));
+        return Err(format!(
+            "the command is longer than {COMMAND_LEN_MAX} characters; move it to a script in the hook image"
+        ));
     }
     if !options.passwords && passwords::found_in(&script.source, known) {
         return Err(
-            "it seems to have a password, which every reader of the MysqlCluster would see; put that into a Secret \
-                    that job.envFrom names, or give --with-passwords"
+            "the command seems to contain a password, which every reader of the MysqlCluster would see; move the \
+             password to a Secret in job.envFrom, or pass --with-passwords"
                 .to_owned(),
         );
     }

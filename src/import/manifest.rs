@@ -92,14 +92,19 @@ pub fn fleet(name: &str, specs: &[(String, MysqlClusterSpec)], options: &Options
     let first = templates.next().transpose()?.unwrap_or_default();
     for (other, (cluster, _)) in templates.zip(specs.iter().skip(1)) {
         if let Some(field) = differs(&first, &other?) {
-            return Err(format!("a fleet has one template, and {field} of {cluster} is another: make clusters").into());
+            return Err(format!(
+                "spec.{field} of {cluster} differs from the first cluster's, but a fleet has one template; omit --fleet"
+            )
+            .into());
         }
     }
     let mut servers = specs.iter().flat_map(|(_, spec)| &spec.servers);
     if servers.any(|server| server.zone.is_some() || server.region.is_some() || !server.labels.is_empty()) {
-        return Err("a fleet's seeds have no zone, region or label, which the file has patterns for: make clusters"
-            .to_owned()
-            .into());
+        return Err(
+            "the file's patterns assign zones, regions or labels, which a fleet's seeds cannot hold; omit --fleet"
+                .to_owned()
+                .into(),
+        );
     }
     let seeds = specs.iter().flat_map(|(object, spec)| {
         let name = spec.cluster_name.as_ref().unwrap_or(object);

@@ -63,9 +63,10 @@ fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> R
     }
     let secret = account(&file, &secret, options, &mut report);
     report.next.push(if options.automatic {
-        "stop masterha_manager before the manifest is applied: two programs that fail over get in each other's way".to_owned()
+        "stop masterha_manager before you apply the manifest; otherwise MHA and Baton may both fail over".to_owned()
     } else {
-        "apply the manifests beside MHA: Baton only says what it would do. docs/migration.md has the first week and the switch"
+        "apply the manifests while MHA keeps running; in DetectOnly mode, Baton reports failures but does not \
+         fail over. See docs/migration.md for the trial period and the cutover"
             .to_owned()
     });
     let specs = vec![(object, spec)];
@@ -115,14 +116,14 @@ fn servers(file: &File, report: &mut ReportBuilder) -> Result<Vec<(ServerAddr, S
         let those = with(rule);
         report.value(name, if those.is_empty() { "none".to_owned() } else { format!("{rule:?} for {those}") });
         if file.default.contains_key(name) {
-            report.note(name, "in [server default] it had no effect");
+            report.note(name, "MHA ignores this setting in [server default], and so does the import");
         }
     }
     let all = servers.iter().map(|(addr, _)| addr.to_string()).collect::<Vec<_>>().join(", ");
     ["hostname", "ip", "port"].into_iter().for_each(|name| report.value(name, all.clone()));
     report.note("hostname", "unlike MHA, Baton also finds replicas that are not listed, and can promote them");
     if !file.others.is_empty() {
-        report.note("hostname", "left out the binary log servers, which are no members of a cluster");
+        report.note("hostname", "omitted the binary log servers, which are not cluster members");
     }
     Ok(servers)
 }
@@ -130,7 +131,7 @@ fn servers(file: &File, report: &mut ReportBuilder) -> Result<Vec<(ServerAddr, S
 fn address(file: &File, section: &Section) -> Result<ServerAddr, String> {
     let host = section.own("hostname").ok_or("has no hostname")?;
     let port = file.of(section, "port").map_or(Ok(crate::api::mysql_cluster::MYSQL_PORT), str::parse);
-    let port = port.map_err(|_| "has a port that is no number from 1 to 65535".to_owned())?;
+    let port = port.map_err(|_| "has a port that is not a number from 1 to 65535".to_owned())?;
     ServerAddr::new(section.own("ip").unwrap_or(host), port).map_err(|error| error.to_string())
 }
 
@@ -154,7 +155,7 @@ fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilde
     };
     for key in ["user", "password", "repl_user", "repl_password"] {
         if of(key).len() > 1 {
-            report.note(key, "it differs between servers; Baton uses one account for all, and the first is taken");
+            report.note(key, "the value differs between servers; Baton uses one account for all servers, so the import uses the first");
         }
     }
     let user = one("user").unwrap_or("root");
@@ -167,9 +168,9 @@ fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilde
         keys.extend([("replication-username", user.to_owned()), ("replication-password", password.to_owned())]);
     }
     let place = |written: bool| match &options.secret {
-        Some(name) => format!("as it is in {name}"),
-        None if written => "as in the file".to_owned(),
-        None => "to be filled in, or written by --with-passwords".to_owned(),
+        Some(name) => format!("taken from the existing Secret {name}"),
+        None if written => "copied from the file".to_owned(),
+        None => "not copied; fill it in, or pass --with-passwords".to_owned(),
     };
     report.value("password", place(filled.is_some()));
     for key in ["repl_user", "repl_password"] {
@@ -177,7 +178,8 @@ fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilde
     }
     if options.secret.is_none() && filled.is_none() {
         report.next.push(format!(
-            "put the password into the Secret {name}, and give --secret {name} when you import again: else it is overwritten"
+            "set the password in Secret {name}; if you import again, pass --secret {name} so that the new manifests \
+             do not overwrite it"
         ));
     }
     if options.secret.is_some() || replication.is_none() {

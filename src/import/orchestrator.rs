@@ -76,7 +76,7 @@ fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Importe
         spec_values.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?))).collect();
     let spec_values = spec_values.map_err(|error: serde_json::Error| error.to_string())?;
     next(options, &mut report);
-    file.empty().for_each(|name| report.value(name, "nothing, as it is empty"));
+    file.empty().for_each(|name| report.value(name, "not set, because the setting is empty"));
     let input = ReportInput {
         groups: &settings::all(),
         given: file.given(),
@@ -98,7 +98,7 @@ fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Importe
 fn named(file: &File, clusters: &Clusters, port: u16, report: &mut ReportBuilder) -> Result<Vec<Named>, String> {
     let seeds = file.texts("DiscoverySeeds");
     if !clusters.named.is_empty() {
-        report.value("DiscoverySeeds", "not used, as --cluster names the clusters");
+        report.value("DiscoverySeeds", "ignored, because --cluster lists the clusters");
         return Ok(clusters.named.clone());
     }
     let mut named: BTreeMap<String, Named> = BTreeMap::new();
@@ -118,9 +118,12 @@ fn named(file: &File, clusters: &Clusters, port: u16, report: &mut ReportBuilder
         let cluster = named.entry(name.clone()).or_insert_with(|| Named { name, servers: Vec::new() });
         cluster.servers.push(seed.to_owned());
     }
-    report.value("DiscoverySeeds", format!("{} clusters of {} seeds", named.len(), seeds.len()));
+    report.value("DiscoverySeeds", format!("{} clusters from {} seeds", named.len(), seeds.len()));
     if seeds.len() > 1 {
-        report.note("DiscoverySeeds", "seeds of the same cluster belong into one: --cluster NAME=HOST:PORT,HOST:PORT");
+        report.note(
+            "DiscoverySeeds",
+            "if several seeds belong to one cluster, group them with --cluster NAME=HOST:PORT,HOST:PORT",
+        );
     }
     Ok(named.into_values().collect())
 }
@@ -149,12 +152,12 @@ fn password_is_variable(file: &File) -> bool {
 /// Adds the next step that every report has, regardless of the file's content.
 fn next(options: &Options, report: &mut ReportBuilder) {
     report.next.push(if options.automatic {
-        "switch orchestrator's recovery off for a cluster before its manifest is applied: two programs that fail over get in \
-         each other's way"
+        "disable orchestrator's recovery for each cluster before you apply its manifest; otherwise orchestrator \
+         and Baton may both fail over"
             .to_owned()
     } else {
-        "apply the manifests beside orchestrator: Baton only says what it would do. docs/migration.md has the first week and \
-         the switch"
+        "apply the manifests while orchestrator keeps running; in DetectOnly mode, Baton reports failures but \
+         does not fail over. See docs/migration.md for the trial period and the cutover"
             .to_owned()
     });
 }

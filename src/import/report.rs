@@ -85,8 +85,8 @@ impl ReportBuilder {
         if requested && !self.lost.is_empty() {
             let settings = self.lost.iter().copied().collect::<Vec<_>>().join(", ");
             self.next.push(format!(
-                "Baton only watches, in spite of --automatic: {settings} can restrict a failover and could not be carried \
-                 over. Fix that, then import again or set failover.mode to Automatic"
+                "failover.mode is DetectOnly despite --automatic, because {settings} can restrict a failover and \
+                 could not be imported; fix that, then import again or set failover.mode to Automatic"
             ));
         }
         requested && self.lost.is_empty()
@@ -95,8 +95,8 @@ impl ReportBuilder {
     /// Adds the step for the replication account in the Secret `secret`.
     pub(super) fn ask_for_replication_account(&mut self, secret: &str) {
         self.next.push(format!(
-            "make sure that the Secret {secret} has replication-username and replication-password: after a switchover or a \
-             failover the old primary needs a replication account. docs/mysql.md has a grant that works instead"
+            "make sure that Secret {secret} has replication-username and replication-password, which the old primary \
+             needs to rejoin after a switchover or failover; see docs/mysql.md for a grant that works instead"
         ));
     }
 }
@@ -128,7 +128,7 @@ impl Report {
                         (&mut report.taken, format!("spec.{path}: {value}"))
                     }
                     Becomes::Secret(key) => {
-                        (&mut report.taken, format!("{key} of the Secret: {}", value.unwrap_or_default()))
+                        (&mut report.taken, format!("Secret key {key}: {}", value.unwrap_or_default()))
                     }
                     Becomes::Place(place) => (&mut report.placed, place.replace('`', "")),
                     Becomes::Nothing(reason) => (&mut report.dropped, reason.replace('`', "")),
@@ -151,8 +151,8 @@ impl Report {
 
 fn unknown(groups: &[Group], name: &str) -> Line {
     let text = nearest(groups, name).map_or_else(
-        || "no such setting: it had no effect".to_owned(),
-        |suggestion| format!("no such setting: it had no effect. Is {suggestion} meant?"),
+        || "unknown setting, which orchestrator ignored".to_owned(),
+        |suggestion| format!("unknown setting, which orchestrator ignored; did you mean {suggestion}?"),
     );
     Line { name: shortened(name).escape_debug().to_string(), text, notes: Vec::new() }
 }
@@ -190,11 +190,11 @@ fn format_value(value: &Value) -> String {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sections = [
-            ("In the manifests", &self.taken),
-            ("For you to decide: there is a better place", &self.placed),
-            ("Not needed any more", &self.dropped),
-            ("Not known", &self.unknown),
-            ("Not in the file, and not the same here", &self.different),
+            ("Imported settings", &self.taken),
+            ("Settings to configure manually", &self.placed),
+            ("Settings that Baton does not need", &self.dropped),
+            ("Unknown settings", &self.unknown),
+            ("Defaults that differ in Baton", &self.different),
         ];
         let lines = sections.iter().flat_map(|(_, lines)| lines.iter());
         let width = lines.map(|line| line.name.len()).max().unwrap_or_default();
@@ -206,7 +206,7 @@ impl fmt::Display for Report {
             }
             writeln!(f)?;
         }
-        writeln!(f, "What to do")?;
+        writeln!(f, "Next steps")?;
         self.next
             .iter()
             .enumerate()

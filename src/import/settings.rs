@@ -75,21 +75,21 @@ impl Kind {
         let entries = value.as_array().map(Vec::len).or_else(|| value.as_object().map(serde_json::Map::len));
         match self {
             _ if entries > Some(ENTRIES_MAX) => Some(format!("has more entries than the limit of {ENTRIES_MAX}")),
-            Self::Text if !value.is_string() => wrong("a text"),
+            Self::Text if !value.is_string() => wrong("a string"),
             Self::Flag if !value.is_boolean() => wrong("true or false"),
             Self::Decimal if !value.is_number() => wrong("a number"),
             Self::Number if value.as_f64().is_some_and(|number| number < 0.0) => Some("is negative".to_owned()),
             Self::Number if !value.is_u64() => wrong("a whole number"),
-            Self::Pattern => value.as_str().map_or_else(|| wrong("a text"), bad_pattern),
+            Self::Pattern => value.as_str().map_or_else(|| wrong("a string"), bad_pattern),
             Self::Texts | Self::Patterns | Self::Filters => match texts().flatten() {
-                None => wrong("a list of texts"),
+                None => wrong("a list of strings"),
                 Some(texts) if self == Self::Patterns => bad(&texts),
                 Some(texts) if self == Self::Filters => bad(&texts.into_iter().filter_map(pattern).collect::<Vec<_>>()),
                 Some(_) => None,
             },
             Self::Aliases => match value.as_object() {
                 Some(map) if map.values().all(Value::is_string) => map.keys().find_map(|key| bad_pattern(key)),
-                _ => wrong("an object with texts"),
+                _ => wrong("an object with string values"),
             },
             _ => None,
         }
@@ -109,7 +109,7 @@ fn bad_pattern(text: &str) -> Option<String> {
         None => format!("is longer than the limit of {PATTERN_LEN_MAX} bytes"),
         Some(Ok(_)) => return None,
         Some(Err(regex::Error::CompiledTooBig(limit))) => format!("exceeds the limit of {limit} bytes when compiled"),
-        Some(Err(_)) => "cannot be read".to_owned(),
+        Some(Err(_)) => "is invalid".to_owned(),
     };
     Some(format!("has a regular expression that {problem}: {:?}", shortened(text)))
 }

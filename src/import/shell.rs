@@ -78,7 +78,11 @@ pub fn with_variables(command: &str) -> Result<String, &'static str> {
             // Expansion in a here-document depends on how its delimiter is quoted, so placeholders there are not
             // rewritten.
             let has_tokens = rest.char_indices().any(|(index, _)| rest.get(index..).and_then(token).is_some());
-            return if has_tokens { Err("it has a here-document") } else { Ok(changed + rest) };
+            return if has_tokens {
+                Err("placeholders in or after a here-document cannot be converted")
+            } else {
+                Ok(changed + rest)
+            };
         }
         let length = read(rest, before, context, &mut open).max(next.len_utf8());
         let (same, after) = rest.split_at_checked(length).unwrap_or((rest, ""));

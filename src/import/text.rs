@@ -86,7 +86,8 @@ fn by_line(bytes: &[u8]) -> Decoded {
         let shown: Vec<_> = guessed.iter().take(LINES_SHOWN).map(usize::to_string).collect();
         let more = if guessed.len() > LINES_SHOWN { " and more" } else { "" };
         format!(
-            "text that is not UTF-8 was read as {name} (line {}{more}): check the commands, queries and passwords from there",
+            "text that is not UTF-8 was read as {name} (line {}{more}); check the commands, queries and passwords on \
+             those lines",
             shown.join(", ")
         )
     });

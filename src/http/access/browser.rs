@@ -45,20 +45,22 @@ const HEADERS: [(HeaderName, &str); 5] = [
 /// local clients, so a user who can edit a cluster could otherwise gain the operator's permissions.
 pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str> {
     if headers.contains_key(ON_BEHALF) {
-        return Some("Baton asks itself for nothing that a resource names");
+        return Some(
+            "requests that Baton sends to a URL from a resource, such as an HTTP hook, may not call Baton's API",
+        );
     }
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let foreign = text(FETCHED_BY).is_some_and(|by| !matches!(by, "none" | "same-origin"));
     if !changes {
         // Following a link from another site is allowed. A fetch by another site's page is not.
         let navigates = text(FETCHED_AS) == Some("navigate");
-        return (foreign && !navigates).then_some("a page of another site asks for this, and must not");
+        return (foreign && !navigates).then_some("cross-site browser requests are not allowed");
     }
     let browser = headers.contains_key(FETCHED_BY)
         || headers.contains_key(ORIGIN)
         || text(USER_AGENT.as_str()).is_some_and(|agent| agent.starts_with("Mozilla/"));
     (foreign || browser && !headers.contains_key(OWN_PAGE))
-        .then_some("a browser changes something from Baton's own page alone; a program sends X-Baton")
+        .then_some("browsers may make changes only from Baton's web page; other clients must send the X-Baton header")
 }
 
 /// Checks whether the `Host` header, if present, is `localhost` or a loopback address. This prevents DNS rebinding, in

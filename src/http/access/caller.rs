@@ -20,7 +20,7 @@ pub struct Caller {
 /// Formats the caller as resources record it, for example `ann at 192.0.2.7`.
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.name.as_deref().unwrap_or("somebody");
+        let name = self.name.as_deref().unwrap_or("anonymous");
         write!(f, "{name:.NAME_LEN_MAX$} at {}", self.from)
     }
 }

@@ -123,7 +123,7 @@ mod tests {
         tokio::time::advance(Duration::from_secs(40)).await;
         assert_eq!(failures.wait(&guess), None);
         failures.count(&guess);
-        assert_eq!(failures.wait(&guess), None, "it begins anew");
+        assert_eq!(failures.wait(&guess), None, "a new period must reset the count");
     }
 
     #[tokio::test(start_paused = true)]

@@ -36,7 +36,7 @@ impl FromStr for Proxy {
         match network {
             Ok(network) => Ok(Self::Network(network)),
             Err(_) if text.is_empty() || text.contains('/') => {
-                Err("not an address, a network or a common name".to_owned())
+                Err("expected an IP address, a CIDR network or the common name of a client certificate".to_owned())
             }
             Err(_) => Ok(Self::Certificate(text.to_owned())),
         }

@@ -37,7 +37,7 @@ impl IntoResponse for Refusal {
             }
             Self::RateLimited(left) => {
                 let seconds = left.as_secs() + 1;
-                let message = format!("too many wrong attempts, hint: try again in {seconds} s");
+                let message = format!("too many failed logins; try again in {seconds}s");
                 (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, seconds.into())), message)
             }
             Self::Forbidden(why) => (StatusCode::FORBIDDEN, None, why),

@@ -147,7 +147,7 @@ impl Server {
             clients.spawn(async move {
                 tokio::select! {
                     () = Box::pin(client) => {}
-                    () = slot.evicted.cancelled() => tracing::debug!(%address, "closed a connection without a login to make room"),
+                    () = slot.evicted.cancelled() => tracing::debug!(%address, "closed an unauthenticated connection because the connection limit was reached"),
                 }
                 drop(slot);
             });
@@ -309,7 +309,7 @@ mod tests {
         // This connection is still open, so the new client did not get its slot through the idle timeout, which would
         // have closed this one first.
         assert_eq!(status(&mut client, "localhost").await, "200");
-        assert_eq!(refused.read(&mut [0]).await.unwrap(), 0, "a refused request is no login");
+        assert_eq!(refused.read(&mut [0]).await.unwrap(), 0, "a refused request must not count as a login");
     }
 
     #[test]
@@ -349,7 +349,7 @@ mod tests {
         let idle = TcpStream::connect(address).await.unwrap();
         stop.cancel();
         drop(idle);
-        timeout(READ_TIMEOUT, served).await.expect("it ends").unwrap();
+        timeout(READ_TIMEOUT, served).await.expect("the server must stop").unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -369,6 +369,6 @@ mod tests {
         assert!(!Arc::ptr_eq(&second, &first));
         fs::write(folder.path().join("tls.key"), "no key").unwrap();
         assert!(Arc::ptr_eq(&accepts().await, &second));
-        assert!(Certificates::read(files).await.is_err(), "at the start it is refused");
+        assert!(Certificates::read(files).await.is_err(), "an invalid key must be refused at startup");
     }
 }

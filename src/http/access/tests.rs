@@ -66,7 +66,7 @@ impl page::Source for FakeBackend {
     }
 
     fn check(&self, _: &ClusterKey, _: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
-        async { Err("nobody checks it".to_owned()) }.boxed()
+        async { Err("dry runs are not supported in this test".to_owned()) }.boxed()
     }
 
     fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
@@ -126,17 +126,21 @@ async fn api_routes_require_authentication_and_readers_cannot_write() {
     let mut changing = 0;
     for path in &paths {
         let ask = async |user| (api.ask(path, user, &[]).await.status().as_u16(), api.backend.requests().len());
-        assert_eq!(ask(None).await, (403, 0), "{path}: anybody");
+        assert_eq!(ask(None).await, (403, 0), "{path}: anonymous client");
         let (reader, requests) = ask(Some("ann")).await;
         assert_eq!(requests, 0, "{path}: a reader changed something");
         let (power, requests) = ask(Some("root")).await;
         assert_ne!(power, 403, "{path}");
-        assert!(requests == 0 || reader == 403, "{path} changes something and is among what reads");
+        assert!(requests == 0 || reader == 403, "{path} makes a change but is listed as read-only");
         changing += requests;
     }
     assert!(changing > 30, "{changing}");
     for path in ["/", "/api", "/api/no-such-call", "/web/clusters", "/healthz"] {
-        assert_eq!(api.ask(path, None, &[]).await.status(), 403, "{path}: no route, and no way past the door");
+        assert_eq!(
+            api.ask(path, None, &[]).await.status(),
+            403,
+            "{path}: an unknown path must also require authentication"
+        );
     }
 }
 
@@ -162,7 +166,7 @@ async fn page_routes_require_authentication_and_readers_cannot_write() {
             api.send(request.body(Body::from(forced.clone())).unwrap(), user).await.status().as_u16()
         };
         for (method, reads) in [("GET", true), ("POST", false)] {
-            assert_eq!(ask(method, None).await, 403, "{method} {path}: anybody");
+            assert_eq!(ask(method, None).await, 403, "{method} {path}: anonymous client");
             assert_eq!(ask(method, Some("ann")).await != 403, reads, "{method} {path}: a reader");
         }
         assert_eq!(api.backend.requests().len(), 0, "{path}: a reader changed something");
@@ -173,7 +177,7 @@ async fn page_routes_require_authentication_and_readers_cannot_write() {
     let (_, reason) = request.split_once("reason: Some(\"").unwrap();
     let reason = reason.split('"').next().unwrap();
     assert!(reason.starts_with("fire ") && reason.ends_with(" (root at 10.0.0.1 on the web page)"), "{request}");
-    assert_eq!(reason.len(), 256, "as long as the resource has room for");
+    assert_eq!(reason.len(), 256, "the reason must be truncated to the field's limit");
 }
 
 #[tokio::test]
@@ -192,7 +196,7 @@ async fn basic_auth_checks_passwords_without_revealing_user_names() {
     }
     assert_eq!(bodies.len(), 1, "{bodies:?}");
     let body: Value = serde_json::from_slice(bodies.first().unwrap()).unwrap();
-    assert_eq!(body["Code"], "ERROR", "orchestrator's client shows the message of nothing else");
+    assert_eq!(body["Code"], "ERROR", "orchestrator-client shows only error envelopes");
 
     for malformed in ["", "Basic", "Basic ?", "Basic bm9ib2R5", "Bearer root", "Digest x"] {
         assert_eq!(api.status("/api/clusters", &[("authorization", malformed)]).await, 401, "{malformed}");
@@ -204,7 +208,7 @@ async fn basic_auth_checks_passwords_without_revealing_user_names() {
         assert_eq!(api.status(TAKEOVER, &headers).await, changes, "{name}");
     }
     let requests = api.backend.requests();
-    let by = "asked for by root at 10.0.0.1 through the orchestrator API\"";
+    let by = "requested by root at 10.0.0.1 through the orchestrator API\"";
     assert!(requests.len() == 1 && requests[0].contains(by), "{requests:?}");
 }
 
@@ -226,7 +230,11 @@ async fn tokens_grant_their_holders_permissions_and_invalid_ones_are_rate_limite
     let response = api.ask("/api/clusters", None, &wrong).await;
     assert_eq!(response.status(), 429);
     assert!(response.headers()["retry-after"].to_str().unwrap().parse::<u64>().unwrap() <= 60);
-    assert_eq!(api.status("/api/clusters", &[("authorization", "Bearer ann")]).await, 200, "others do not");
+    assert_eq!(
+        api.status("/api/clusters", &[("authorization", "Bearer ann")]).await,
+        200,
+        "other tokens must not be rate-limited"
+    );
     tokio::time::advance(failures::PERIOD).await;
     assert_eq!(api.status("/api/clusters", &wrong).await, 401);
 }
@@ -293,7 +301,7 @@ async fn cross_site_requests_to_the_loopback_api_are_refused() {
         assert_eq!(api.backend.requests().len(), usize::from(changes == 200), "{headers:?}");
     }
     let wanted = api.ask("/api/clusters", None, &[("host", "elsewhere.example")]).await;
-    assert_eq!(wanted.status(), 403, "nor read it");
+    assert_eq!(wanted.status(), 403, "reads must be refused too");
     let policy = wanted.headers()["content-security-policy"].to_str().unwrap();
     assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
 }
@@ -313,7 +321,7 @@ async fn write_request_completes_after_the_client_disconnects() {
     let api = TestApi { backend: FakeBackend::shop(), router: access.guard(Router::new().fallback(slow)) };
     for (path, by) in [(TAKEOVER, Some("root at 10.0.0.1".to_owned())), ("/api/clusters", None)] {
         let left = timeout(Duration::from_millis(10), api.ask(path, Some("root"), &[])).await;
-        assert!(left.is_err(), "{path} was answered at once");
+        assert!(left.is_err(), "{path} responded before the client disconnected");
         assert_eq!(timeout(Duration::from_secs(5), ended.recv()).await.ok().flatten(), by, "{path}");
     }
 }

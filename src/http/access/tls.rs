@@ -38,7 +38,7 @@ pub(super) struct Certificates {
 }
 
 async fn read(file: &Path) -> Result<Vec<u8>, String> {
-    tokio::fs::read(file).await.map_err(|error| format!("cannot read {}: {error}", file.display()))
+    tokio::fs::read(file).await.map_err(|error| format!("failed to read {}: {error}", file.display()))
 }
 
 async fn texts(files: &Files) -> Result<Vec<Vec<u8>>, String> {
@@ -51,13 +51,17 @@ async fn texts(files: &Files) -> Result<Vec<Vec<u8>>, String> {
 
 fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
-    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| "no certificates in a PEM file of the API".to_owned())
+    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| {
+        "tls.crt (--api-tls) or the CA file (--api-client-ca) is not a valid PEM certificate file".to_owned()
+    })
 }
 
 fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
-    let [chain, key, client_ca @ ..] = texts else { return Err("no certificate for the API".to_owned()) };
+    let [chain, key, client_ca @ ..] = texts else {
+        return Err("the API certificate or its key is missing; check --api-tls".to_owned());
+    };
     let provider = Arc::new(ring::default_provider());
-    let describe = |error: &dyn std::fmt::Display| format!("cannot use the certificate of the API: {error}");
+    let describe = |error: &dyn std::fmt::Display| format!("failed to configure TLS for the API: {error}");
     let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
     let config = config.map_err(|error| describe(&error))?;
     let config = match client_ca.first() {
@@ -73,7 +77,8 @@ fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
         }
         None => config.with_no_client_auth(),
     };
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| "no private key in tls.key of the API".to_owned())?;
+    let key = PrivateKeyDer::from_pem_slice(key)
+        .map_err(|_| "tls.key (--api-tls) contains no valid PEM private key".to_owned())?;
     let config = config.with_single_cert(certificates(chain)?, key).map_err(|error| describe(&error))?;
     Ok(Arc::new(config).into())
 }
@@ -94,12 +99,16 @@ impl Certificates {
                 Ok(texts) if texts == self.texts => {}
                 Ok(texts) => match acceptor(&texts) {
                     Ok(acceptor) => {
-                        tracing::info!("the API has new certificates");
+                        tracing::info!("reloaded the API certificates");
                         (self.texts, self.acceptor) = (texts, acceptor);
                     }
-                    Err(error) => tracing::warn!("the API keeps its old certificates: {error}"),
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to reload the API certificates; keeping the previous ones")
+                    }
                 },
-                Err(error) => tracing::warn!("the API keeps its old certificates: {error}"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to reload the API certificates; keeping the previous ones")
+                }
             }
         }
         self.acceptor.clone()

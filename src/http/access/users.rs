@@ -50,8 +50,8 @@ fn entries(text: &str) -> impl Iterator<Item = (&str, &str)> {
 fn problem(hash: &str) -> Option<&'static str> {
     match hash.parse::<HashParts>() {
         Ok(parts) if parts.get_cost() <= COST_MAX => None,
-        Ok(_) => Some("has a password whose hash costs too much: write it with `htpasswd -B -C 10`"),
-        Err(_) => Some("has a password that is not hashed with bcrypt: write it with `htpasswd -B`"),
+        Ok(_) => Some("has a password hash with a bcrypt cost above 14; recreate the hash with `htpasswd -B -C 10`"),
+        Err(_) => Some("has a password that is not hashed with bcrypt; create the hash with `htpasswd -B`"),
     }
 }
 
@@ -62,9 +62,9 @@ impl Users {
     /// Returns a message if the file cannot be read or contains a hash that no login could use.
     pub(super) fn new(file: PathBuf) -> Result<Self, String> {
         let text =
-            std::fs::read_to_string(&file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-        let problems =
-            entries(&text).filter_map(|(name, hash)| Some(format!("{}: {name} {}", file.display(), problem(hash)?)));
+            std::fs::read_to_string(&file).map_err(|error| format!("failed to read {}: {error}", file.display()))?;
+        let problems = entries(&text)
+            .filter_map(|(name, hash)| Some(format!("{}: user {name} {}", file.display(), problem(hash)?)));
         match problems.into_iter().next() {
             Some(problem) => Err(problem),
             None => Ok(Self { file, verified: Mutex::default(), permits: Arc::new(Semaphore::new(1)) }),
@@ -110,7 +110,7 @@ impl Users {
     ) -> io::Result<bool> {
         let Some((own, hash)) = self.hash(name).await? else { return Ok(false) };
         if let (true, Some(problem)) = (own, problem(&hash)) {
-            tracing::warn!(user = name, "a user of the API cannot log in: {name} {problem}");
+            tracing::warn!(user = name, problem, "API login refused because the password hash is unusable");
             return Ok(false);
         }
         let given = proof(&hash, &password);
@@ -158,7 +158,7 @@ mod tests {
         let file = folder.path().join("users");
         fs::write(&file, format!("# people\n\nann:{}\nbob:{}\n", hash("one"), hash("two"))).unwrap();
         let users = Users::new(file.clone()).unwrap();
-        assert!(!users.is_cached("ann", &"one".into()).await.unwrap(), "nobody was right yet");
+        assert!(!users.is_cached("ann", &"one".into()).await.unwrap(), "no password has been verified yet");
         assert!(correct(&users, "ann", "one").await && correct(&users, "bob", "two").await);
         for (name, password) in [("ann", "two"), ("ann", ""), ("cid", "one"), ("", "one"), ("# people", "")] {
             assert!(!correct(&users, name, password).await, "{name} {password}");
@@ -169,7 +169,7 @@ mod tests {
         fs::write(&file, format!("ann:{}\n", hash("three"))).unwrap();
         assert!(!users.is_cached("ann", &"one".into()).await.unwrap());
         assert!(!correct(&users, "ann", "one").await && correct(&users, "ann", "three").await);
-        assert!(!users.is_cached("bob", &"two".into()).await.unwrap(), "he was removed");
+        assert!(!users.is_cached("bob", &"two".into()).await.unwrap(), "the user was removed");
     }
 
     #[test]
@@ -179,12 +179,12 @@ mod tests {
         for (hash, why) in [
             ("secret", "not hashed"),
             ("$apr1$x$y", "not hashed"),
-            ("$2y$17$abcdefghijklmnopqrstuuE6Vl0k4lkUaLpaBLa2Iwn4zzlTbO0wK", "costs too much"),
+            ("$2y$17$abcdefghijklmnopqrstuuE6Vl0k4lkUaLpaBLa2Iwn4zzlTbO0wK", "bcrypt cost"),
         ] {
             fs::write(&file, format!("ann:{hash}\n")).unwrap();
             let error = Users::new(file.clone()).unwrap_err();
             assert!(error.contains(why) && !error.contains(hash), "{error}");
         }
-        assert!(Users::new(folder.path().join("none")).unwrap_err().starts_with("cannot read"));
+        assert!(Users::new(folder.path().join("none")).unwrap_err().starts_with("failed to read"));
     }
 }

@@ -9,7 +9,7 @@ use crate::http::orchestrator::tests::{FakeBackend, get_from};
 /// description uses.
 fn violation(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     if let Some(name) = schema["$ref"].as_str() {
-        return violation(all, all.pointer(&name[1..]).unwrap_or_else(|| panic!("{name} leads nowhere")), value);
+        return violation(all, all.pointer(&name[1..]).unwrap_or_else(|| panic!("unresolved reference {name}")), value);
     }
     let mut parts = schema["allOf"].as_array().into_iter().flatten();
     if let Some(found) = parts.find_map(|part| violation(all, part, value)) {
@@ -19,7 +19,7 @@ fn violation(all: &Value, schema: &Value, value: &Value) -> Option<String> {
         return choices
             .iter()
             .all(|one| violation(all, one, value).is_some())
-            .then(|| format!("{value} is none of them"));
+            .then(|| format!("{value} matches no alternative"));
     }
     let kind = match value {
         Value::Null => "null",
@@ -31,7 +31,7 @@ fn violation(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     };
     let kinds = &schema["type"];
     if !kinds.is_null() && kinds != kind && !kinds.as_array().is_some_and(|kinds| kinds.contains(&json!(kind))) {
-        return Some(format!("{value} is no {kinds}"));
+        return Some(format!("{value} is not of type {kinds}"));
     }
     if schema.get("const").is_some_and(|only| only != value) {
         return Some(format!("{value} is not {}", schema["const"]));
@@ -64,7 +64,7 @@ async fn every_response_matches_its_openapi_schema() {
             assert_eq!(violation(&all, error, &response), None, "{url}: {response}");
         }
     }
-    assert!(succeeded > 120, "{succeeded} answered");
+    assert!(succeeded > 120, "only {succeeded} calls succeeded");
 }
 
 #[test]

@@ -19,31 +19,39 @@ use super::{
 
 pub(super) fn routes() -> Table {
     let by_hint = || get(|backend, Path(hint): Path<String>, params| of_cluster(backend, params, hint));
-    let of_cluster = "Takes note of all recoveries of a cluster";
+    let of_cluster = "Acknowledges all recoveries of a cluster, which ends their cooldown";
     Table::default()
-        .wrapped::<u64>("/ack-recovery/{id}?comment", "Takes note of a recovery", get(by_id))
-        .wrapped::<String>("/ack-recovery/uid/{uid}?comment", "Takes note of a recovery", get(by_uid))
+        .wrapped::<u64>("/ack-recovery/{id}?comment", "Acknowledges a recovery, which ends its cooldown", get(by_id))
+        .wrapped::<String>(
+            "/ack-recovery/uid/{uid}?comment",
+            "Acknowledges a recovery, which ends its cooldown",
+            get(by_uid),
+        )
         .wrapped::<String>("/ack-recovery/cluster/{hint}?comment", of_cluster, by_hint())
         .wrapped::<String>("/ack-recovery/cluster/alias/{hint}?comment", of_cluster, by_hint())
         .wrapped::<Key>(
             "/ack-recovery/instance/{host}/{port}?comment",
-            "Takes note of the recoveries after failures of a server",
+            "Acknowledges the recoveries of a failed server, which ends their cooldown",
             get(of_server),
         )
-        .wrapped::<String>("/ack-all-recoveries?comment", "Takes note of all recoveries", get(all))
+        .wrapped::<String>(
+            "/ack-all-recoveries?comment",
+            "Acknowledges all recoveries, which ends their cooldown",
+            get(all),
+        )
         .wrapped::<String>(
             "/check-global-recoveries",
-            "Whether Baton acts by itself",
+            "Reports whether automatic recoveries are enabled globally",
             get(|State(backend): State<Backend>| async move { switch_response(backend.acts()) }),
         )
         .wrapped::<String>(
             "/enable-global-recoveries",
-            "Lets Baton act by itself",
+            "Enables automatic recoveries globally",
             get(|backend| switch(backend, true)),
         )
         .wrapped::<String>(
             "/disable-global-recoveries",
-            "Keeps Baton from acting by itself, for all clusters",
+            "Disables automatic recoveries for all clusters",
             get(|backend| switch(backend, false)),
         )
 }
@@ -99,7 +107,7 @@ async fn one(
     let comment = comment(params)?;
     let clusters = backend.all().await;
     let has = |cluster: &&Cluster| cluster.records.iter().any(which());
-    let cluster = clusters.iter().find(has).ok_or("there is no such recovery")?;
+    let cluster = clusters.iter().find(has).ok_or("recovery not found; use audit-recovery to list the IDs")?;
     backend.acknowledge(&cluster.key, which(), (requested_by(), comment)).await?;
     Ok(success("Acknowledged recovery", named))
 }

@@ -54,7 +54,7 @@ pub(super) fn requester_reason() -> String {
 
 /// Returns the phrase that names `requester` in a reason or an audit entry.
 pub(super) fn attribution(requester: &str) -> String {
-    format!("asked for by {requester}")
+    format!("requested by {requester}")
 }
 
 type Server = Path<(String, String)>;
@@ -95,26 +95,26 @@ const BELOW: &[&str] =
 /// Returns the summary of an action for the OpenAPI description.
 pub(super) fn about(action: Action) -> &'static str {
     match action {
-        Action::StartReplica => "Has a replica replicate again",
-        Action::StopReplica => "Stops a replica, which keeps its source",
-        Action::RestartReplica => "Has a replica connect to its source anew",
-        Action::Detach => "Stops a replica, which forgets its source",
-        Action::Relocate => "Has a server replicate from another, by GTID",
-        Action::RelocateReplicas => "Has all replicas of a server replicate from another, by GTID",
-        Action::SkipTransaction => "Has a replica go on without the transaction at which it stopped",
-        Action::InjectEmpty => "Gives the primary empty transactions in place of those that only this server has",
-        Action::ResetErrant => "Has a replica forget the GTIDs that only it has, and all its binary logs",
-        Action::SetReadOnly => "Has a server refuse writes",
-        Action::SetWritable => "Has the primary accept writes again, once nobody can have more than it",
-        Action::EnableSemiSyncSource => "Has commits on the primary wait for acknowledgements",
-        Action::DisableSemiSyncSource => "Has commits on the primary wait for nobody",
-        Action::EnableSemiSyncReplica => "Has a replica acknowledge what it receives",
-        Action::DisableSemiSyncReplica => "Has a replica acknowledge nothing",
-        Action::MakeCoPrimary => "Has the primary replicate from a server, too",
-        Action::Regroup => "Gives the replicas of a server to the most advanced of them",
-        Action::PurgeBinaryLogs => "Removes the binary logs of a server that are older than one",
-        Action::FlushBinaryLogs => "Has a server go on in a new binary log",
-        Action::DelayReplication => "Has a replica lag behind on purpose",
+        Action::StartReplica => "Starts replication on a replica",
+        Action::StopReplica => "Stops replication on a replica and keeps its source",
+        Action::RestartReplica => "Restarts replication on a replica",
+        Action::Detach => "Stops replication on a replica and removes its source",
+        Action::Relocate => "Points a server to another replication source, by GTID",
+        Action::RelocateReplicas => "Points all replicas of a server to another replication source, by GTID",
+        Action::SkipTransaction => "Skips the transaction at which a replica's applier thread stopped",
+        Action::InjectEmpty => "Commits an empty transaction on the primary for each errant GTID of a server",
+        Action::ResetErrant => "Removes the errant GTIDs and all binary logs of a replica",
+        Action::SetReadOnly => "Makes a server read-only",
+        Action::SetWritable => "Makes the primary writable, once no other server can have transactions that it lacks",
+        Action::EnableSemiSyncSource => "Enables semi-sync on the primary, so that commits wait for ACKs",
+        Action::DisableSemiSyncSource => "Disables semi-sync on the primary",
+        Action::EnableSemiSyncReplica => "Enables semi-sync ACKs on a replica",
+        Action::DisableSemiSyncReplica => "Disables semi-sync ACKs on a replica",
+        Action::MakeCoPrimary => "Makes the primary replicate from a server, which stays read-only",
+        Action::Regroup => "Makes the most advanced replica of a server the source of its other replicas",
+        Action::PurgeBinaryLogs => "Purges the binary logs of a server that are older than the given log",
+        Action::FlushBinaryLogs => "Rotates the binary log of a server",
+        Action::DelayReplication => "Sets the replication delay of a replica",
     }
 }
 
@@ -209,7 +209,7 @@ async fn operate(
     if let Some(refusal) = nothing_to_do(cluster, call, &server).filter(|_| !changed) {
         return Err(refusal.into());
     }
-    let message = format!("{action:?} of {server} is done");
+    let message = format!("{action:?} succeeded on {server}");
     Ok(match action {
         Action::Regroup => success(message, current_state(&backend, &cluster.key, &replicas).await),
         _ => success(message, current_state(&backend, &cluster.key, &[server]).await.pop()),
@@ -255,7 +255,10 @@ async fn binary_logs(
     let (cluster, server) = cluster::server(&clusters, &server)?;
     let spec = MysqlOperationSpec { binary_log: log, ..operation(cluster, action, &server, None) };
     backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
-    Ok(success(format!("{action:?} of {server} is done"), current_state(&backend, &cluster.key, &[server]).await.pop()))
+    Ok(success(
+        format!("{action:?} succeeded on {server}"),
+        current_state(&backend, &cluster.key, &[server]).await.pop(),
+    ))
 }
 
 /// Sets the replication delay of a replica and responds with the delay in seconds.
@@ -265,5 +268,5 @@ async fn delay(State(backend): State<Backend>, Path((host, port, seconds)): Path
     let delay = Some(Duration::from_ms(u64::from(seconds) * 1000));
     let spec = MysqlOperationSpec { delay, ..operation(cluster, Action::DelayReplication, &server, None) };
     backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
-    Ok(success(format!("{server} lags {seconds} s behind on purpose"), seconds))
+    Ok(success(format!("Set the replication delay of {server} to {seconds}s"), seconds))
 }

@@ -49,19 +49,19 @@ pub(super) fn routes() -> Table {
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/{{page}}?unacknowledged"),
-                "Another 20 of them",
+                "Recoveries, newest first, in pages of 20",
                 get(|backend, Path(page): Path<usize>, params| audit(backend, params, None, page)),
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/id/{{id}}"),
-                "The recovery with a number",
+                "The recovery with the given numeric ID",
                 get(|backend, Path(id): Path<u64>, params| {
                     one(backend, params, move |record| recovery::id(record) == id)
                 }),
             )
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/uid/{{uid}}"),
-                "The recovery with a name",
+                "The recovery with the given MysqlFailover name",
                 get(|backend, Path(uid): Path<String>, params| {
                     one(backend, params, move |record| recovery::uid(record) == uid)
                 }),
@@ -75,7 +75,7 @@ pub(super) fn routes() -> Table {
                 )
                 .plain::<Vec<Recovery>>(
                     &format!("/{list}/{by}/{{hint}}/{{page}}?unacknowledged"),
-                    "Another 20 of them",
+                    "Recoveries, newest first, in pages of 20",
                     get(|backend, Path((hint, page)): Path<(String, usize)>, params| {
                         audit(backend, params, Some(hint), page)
                     }),
@@ -92,22 +92,22 @@ fn recovery_state_routes() -> Table {
             ApiResult::Ok(Json(recoveries(&cluster, |record| which(&cluster, record))).into_response())
         })
     };
-    let blocked_summary = "Failures about which nothing is done because of a recent recovery";
+    let blocked_summary = "Failures whose recovery is blocked by the cooldown of a recent recovery";
     Table::default()
-        .plain::<Vec<Step>>("/audit-recovery-steps/{uid}", "What was done in a recovery", get(steps))
+        .plain::<Vec<Step>>("/audit-recovery-steps/{uid}", "The steps of a recovery", get(steps))
         .plain::<Vec<Recovery>>(
             "/active-cluster-recovery/{hint}",
-            "Recoveries of a cluster that are under way",
+            "Running recoveries of a cluster",
             some(|_, record| recovery::active(record)),
         )
         .plain::<Vec<Recovery>>(
             "/recently-active-cluster-recovery/{hint}",
-            "Recoveries of a cluster that hold back the next",
+            "Recoveries of a cluster whose cooldown has not ended",
             some(in_cooldown),
         )
         .plain::<Vec<Recovery>>(
             "/recently-active-instance-recovery/{host}/{port}",
-            "Recoveries after failures of a server that hold back the next",
+            "Recoveries of a failed server whose cooldown has not ended",
             get(of_server),
         )
         .plain::<Vec<Blocked>>("/blocked-recoveries", blocked_summary, get(|backend| blocked(backend, None)))
@@ -116,7 +116,7 @@ fn recovery_state_routes() -> Table {
             blocked_summary,
             get(|backend, Path(hint): Path<String>| blocked(backend, Some(hint))),
         )
-        .wrapped::<Value>("/automated-recovery-filters", "Clusters for which Baton acts by itself", get(filters))
+        .wrapped::<Value>("/automated-recovery-filters", "Clusters that have automatic recovery enabled", get(filters))
 }
 
 fn recoveries(cluster: &Cluster, which: impl Fn(&MysqlFailover) -> bool) -> Vec<Recovery> {

@@ -270,7 +270,7 @@ pub(super) fn only<'a>(found: &[&'a Cluster], name: &str) -> Result<Option<&'a C
 /// Builds the error message for an ambiguous name, which lists the matching clusters.
 pub(crate) fn ambiguous<'a>(name: &str, clusters: impl Iterator<Item = &'a ClusterKey>) -> String {
     let keys: Vec<_> = clusters.map(ToString::to_string).collect();
-    format!("{name} means several clusters: {}; select one as NAMESPACE:NAME", keys.join(", "))
+    format!("{name} matches several clusters: {}; select one as NAMESPACE:NAME", keys.join(", "))
 }
 
 fn is_ip(addr: &ServerAddr) -> bool {
@@ -321,7 +321,7 @@ pub(super) fn one_of<'a>(
 ) -> Result<Option<(&'a Cluster, ServerAddr)>, String> {
     if found.len() > 1 {
         let names: Vec<_> = found.iter().map(ToString::to_string).collect();
-        return Err(format!("{name} means several servers: {}", names.join(", ")));
+        return Err(format!("{name} matches several servers: {}", names.join(", ")));
     }
     Ok(found.first().and_then(|addr| Some((of_server(clusters, addr)?, addr.clone()))))
 }

@@ -27,21 +27,29 @@ type Server = (String, String);
 
 pub(super) fn routes() -> Table {
     let nothing = |message: &'static str, details: Value| get(async move || success(message, details));
-    let discovered = "A server that Baton knows, or how it comes to know it";
-    let keys_summary = "The keys in Consul that lead to primaries; Baton writes them by itself";
-    let no_cache = "names are resolved by whoever connects, and not kept";
-    let named = "names of clusters count as soon as they change";
+    let discovered = "Returns a known server, or an error that explains how to add it";
+    let keys_summary = "The Consul keys that point to primaries; Baton updates them automatically";
+    let no_cache = "Baton has no hostname resolve cache; host names are resolved on each connection";
+    let named = "No reload is needed: cluster aliases take effect immediately";
     Table::default()
         .wrapped::<Option<Instance>>("/discover/{host}/{port}", discovered, get(discover))
         .wrapped::<Option<Instance>>("/async-discover/{host}/{port}", discovered, get(discover))
-        .wrapped::<Key>("/refresh/{host}/{port}", "The same, briefly: Baton looks all the time", get(refresh))
-        .wrapped::<Key>("/forget/{host}/{port}", "Whether a server is forgotten, or what keeps it", get(forget))
+        .wrapped::<Key>(
+            "/refresh/{host}/{port}",
+            "Returns the address of a known server; Baton probes all servers continuously",
+            get(refresh),
+        )
+        .wrapped::<Key>(
+            "/forget/{host}/{port}",
+            "Succeeds if Baton does not track the server or will drop it; otherwise explains how to remove it",
+            get(forget),
+        )
         .wrapped::<()>(
             "/forget-cluster/{hint}",
-            "Whether a cluster is forgotten, or what keeps it",
+            "Succeeds if the cluster does not exist; otherwise explains how to remove it",
             get(forget_cluster),
         )
-        .plain::<Vec<Key>>("/bulk-instances", "All servers, briefly", get(all))
+        .plain::<Vec<Key>>("/bulk-instances", "The addresses of all servers", get(all))
         .wrapped::<Vec<Pair>>("/submit-masters-to-kv-stores", keys_summary, get(|backend| consul_keys(backend, None)))
         .wrapped::<Vec<Pair>>(
             "/submit-masters-to-kv-stores/{hint}",
@@ -50,29 +58,46 @@ pub(super) fn routes() -> Table {
         )
         .wrapped::<String>(
             "/reload-configuration?config",
-            "Applies settings of orchestrator where the operator reads such files; resources count by themselves",
+            "Applies an orchestrator configuration file, if the operator is configured to read such files",
             get(reload),
         )
-        .wrapped::<Value>("/hostname-resolve-cache", "Nothing: no names are kept", nothing(no_cache, json!({})))
-        .wrapped::<()>("/reset-hostname-resolve-cache", "Nothing: no names are kept", nothing(no_cache, Value::Null))
-        .wrapped::<()>("/reload-cluster-alias", "Nothing: names of clusters count at once", nothing(named, Value::Null))
+        .wrapped::<Value>(
+            "/hostname-resolve-cache",
+            "Has no effect: Baton has no hostname resolve cache",
+            nothing(no_cache, json!({})),
+        )
+        .wrapped::<()>(
+            "/reset-hostname-resolve-cache",
+            "Has no effect: Baton has no hostname resolve cache",
+            nothing(no_cache, Value::Null),
+        )
+        .wrapped::<()>(
+            "/reload-cluster-alias",
+            "Has no effect: cluster aliases take effect immediately",
+            nothing(named, Value::Null),
+        )
 }
 
 /// Handles `reload-configuration`. If the operator is not configured to read orchestrator files, a call that names a
 /// file fails, so that the caller does not assume that the file was applied.
 async fn reload(State(backend): State<Backend>, Query(params): Parameters) -> ApiResult {
     let Some(file) = params.get("config").filter(|file| !file.is_empty()) else {
-        return Ok(success("resources count as soon as they change", ""));
+        return Ok(success("No reload is needed: changes to resources take effect immediately", ""));
     };
-    let unsupported = || format!("{file} is not read: baton import orchestrator FILE makes manifests of it");
+    let unsupported = || {
+        format!(
+            "{file} was not applied, because the operator is not configured to read orchestrator files; convert it \
+         with `baton import orchestrator {file}`"
+        )
+    };
     let report = backend.reload(file.clone(), acts::requested_by()).await.ok_or_else(unsupported)??;
-    Ok(success(format!("Settings of {file} are applied"), report))
+    Ok(success(format!("Applied the settings of {file}"), report))
 }
 
 /// Builds the error message for an unknown server, which explains how to add the server.
 fn unknown_server(server: &Server, reason: &str) -> String {
     format!(
-        "{reason}: name it in spec.servers of a MysqlCluster, or have it replicate from one of its servers ({}:{})",
+        "{reason}; add {}:{} to spec.servers of a MysqlCluster, or make it a replica of a server in a cluster",
         server.0, server.1
     )
 }
@@ -99,25 +124,25 @@ async fn forget(State(backend): State<Backend>, Path(server): Path<Server>) -> A
     };
     if cluster.picture.policy.servers.contains_key(&addr) {
         return Err(format!(
-            "{addr} is named by the MysqlCluster {}, and is forgotten when that does not name it",
+            "{addr} is listed in MysqlCluster {}; remove the server from the spec to forget it",
             cluster.key
         )
         .into());
     }
     if cluster.picture.snapshot.servers.get(&addr).is_some_and(|state| state.answering().is_some()) {
         return Err(format!(
-            "{addr} answers and would be found again: name it in spec.discovery.ignore of the MysqlCluster {}",
+            "{addr} is responding and would be discovered again; add it to spec.discovery.ignore of MysqlCluster {}",
             cluster.key
         )
         .into());
     }
-    Ok(success(format!("{addr} is forgotten an hour after nobody knows of it any more"), Key::from(&addr)))
+    Ok(success(format!("{addr} will be forgotten an hour after other servers stop reporting it"), Key::from(&addr)))
 }
 
 async fn forget_cluster(State(backend): State<Backend>, Path(hint): Path<String>) -> ApiResult {
     let clusters = backend.complete().await?;
     match cluster::named(&clusters, hint.trim())? {
-        Some(cluster) => Err(format!("delete the MysqlCluster {}, and Baton forgets it", cluster.key).into()),
+        Some(cluster) => Err(format!("to forget the cluster, delete MysqlCluster {}", cluster.key).into()),
         None => Ok(success(format!("Cluster forgotten: {hint}"), Value::Null)),
     }
 }
@@ -142,9 +167,9 @@ async fn consul_keys(State(backend): State<Backend>, hint: Option<String>) -> Ap
     let all = try_join_all(clusters.iter().map(|cluster| pairs(&backend, cluster))).await?;
     let pairs: Vec<_> = all.into_iter().flatten().collect();
     if pairs.is_empty() {
-        return Err("no key is kept: name a Consul in spec.routing of the MysqlCluster".into());
+        return Err("no Consul keys are maintained; set spec.routing.consul in the MysqlCluster, and check that it has a primary".into());
     }
-    Ok(success("Baton keeps these keys by itself", pairs))
+    Ok(success("Baton updates these keys automatically", pairs))
 }
 
 async fn pairs(backend: &Backend, cluster: &Cluster) -> Result<Vec<Pair>, String> {

@@ -48,16 +48,12 @@ pub(in crate::http) struct Audit {
 pub(in crate::http) type Entry = (Option<Timestamp>, Audit);
 
 pub(super) fn routes() -> Table {
-    let of_server = "What was done to a server and who wanted it, newest first";
+    let of_server = "The audit log of a server, newest first";
     Table::default()
-        .plain::<Vec<Audit>>(
-            "/audit",
-            "What was done to servers and who wanted it, newest first",
-            get(|backend| audit(backend, None, 0)),
-        )
+        .plain::<Vec<Audit>>("/audit", "The audit log, newest first", get(|backend| audit(backend, None, 0)))
         .plain::<Vec<Audit>>(
             "/audit/{page}",
-            "Another 20 of them",
+            "The audit log, newest first, in pages of 20",
             get(|backend, Path(page): Path<usize>| audit(backend, None, page)),
         )
         .plain::<Vec<Audit>>(
@@ -67,7 +63,7 @@ pub(super) fn routes() -> Table {
         )
         .plain::<Vec<Audit>>(
             "/audit/instance/{host}/{port}/{page}",
-            "Another 20 of them",
+            "The audit log of a server, newest first, in pages of 20",
             get(|backend, Path((host, port, page)): Path<(String, String, usize)>| {
                 audit(backend, Some((host, port)), page)
             }),

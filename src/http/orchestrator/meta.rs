@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{ApiResult, Backend, Envelope, error, success, table::Table};
 
 /// Error message of the health calls when no leader is known.
-const NO_LEADER: &str = "no replica of the operator is known to lead";
+const NO_LEADER: &str = "no operator replica is known to hold the leader Lease";
 
 /// Identity and leadership state of this operator replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,8 +41,8 @@ impl Node {
 pub(super) fn routes() -> Table {
     let ok = || get(|| async { Json("OK") });
     let healthy = || get(|State(backend): State<Backend>| async move { status(&backend.node()) });
-    let leader = "Whether this replica of the operator leads";
-    let another = "Has another replica of the operator lead, at best one with this in its name";
+    let leader = "Checks whether this operator replica is the leader";
+    let another = "Transfers leadership to another operator replica, preferably one whose name contains the given text";
     let yields = || get(|backend, Path(to): Path<String>| hand_over(backend, to));
     let grabs = |State(backend): State<Backend>| {
         let own = backend.node().name;
@@ -51,17 +51,25 @@ pub(super) fn routes() -> Table {
     Table::default()
         .wrapped::<String>("/raft-yield/{replica}", another, yields())
         .wrapped::<String>("/raft-yield-hint/{replica}", another, yields())
-        .wrapped::<String>("/grab-election", "Has the replica of the operator lead that answers", get(grabs))
+        .wrapped::<String>(
+            "/grab-election",
+            "Transfers leadership to the operator replica that handles the request",
+            get(grabs),
+        )
         .wrapped::<String>(
             "/reelect",
-            "Has another replica of the operator lead",
+            "Transfers leadership to another operator replica",
             get(|backend| hand_over(backend, String::new())),
         )
-        .wrapped::<Status>("/health", "Who answers, and who leads", healthy())
-        .wrapped::<Status>("/status", "Who answers, and who leads", healthy())
-        .plain::<String>("/lb-check", "OK", ok())
-        .plain::<String>("/_ping", "OK", ok())
-        .plain::<String>("/routed-leader-check", "OK: every replica answers, and need not ask the leader", ok())
+        .wrapped::<Status>("/health", "The health of this operator replica, and the name of the leader", healthy())
+        .wrapped::<Status>("/status", "The health of this operator replica, and the name of the leader", healthy())
+        .plain::<String>("/lb-check", "Always returns OK", ok())
+        .plain::<String>("/_ping", "Always returns OK", ok())
+        .plain::<String>(
+            "/routed-leader-check",
+            "Always returns OK, because every operator replica handles requests itself",
+            ok(),
+        )
         .plain::<String>(
             "/leader-check",
             leader,
@@ -74,17 +82,17 @@ pub(super) fn routes() -> Table {
         )
         .plain::<String>(
             "/raft-health",
-            "healthy: a Lease does what raft did",
+            "Returns healthy if an operator replica holds the leader Lease",
             get(|State(backend): State<Backend>| async move { raft_health(&backend.node()) }),
         )
         .plain::<String>(
             "/raft-state",
-            "Leader or Follower",
+            "The role of this operator replica: Leader or Follower",
             get(|State(backend): State<Backend>| async move { Json(state(&backend.node())) }),
         )
         .plain::<String>(
             "/raft-leader",
-            "The replica of the operator that leads",
+            "The pod name of the leader",
             get(|State(backend): State<Backend>| async move { Json(backend.node().leader.unwrap_or_default()) }),
         )
 }
@@ -94,10 +102,10 @@ pub(super) fn routes() -> Table {
 async fn hand_over(State(backend): State<Backend>, to: String) -> ApiResult {
     let leader = backend.node().leader.unwrap_or_default();
     if !to.is_empty() && leader.contains(&to) {
-        return Ok(success(format!("{leader} leads"), to));
+        return Ok(success(format!("{leader} is already the leader"), to));
     }
     backend.hand_over(&to).await?;
-    Ok(success(format!("{leader} leaves the lead to another replica"), to))
+    Ok(success(format!("Asked {leader} to transfer leadership to another operator replica"), to))
 }
 
 fn state(node: &Node) -> &'static str {

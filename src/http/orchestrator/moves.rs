@@ -36,10 +36,10 @@ type Plan = fn(&Cluster, &ServerAddr) -> Result<Steps, String>;
 
 /// Calls that act on one server and respond with that server, each with its planning function and summary.
 const ONE: &[(&str, Plan, &str)] = &[
-    ("move-up", up, "Has a replica replicate from the source of its source"),
-    ("match-up", up, "Has a replica replicate from the source of its source"),
-    ("take-siblings", take_siblings, "Has the other replicas of its source replicate from a replica"),
-    ("take-master", take_source, "Has a replica change places with its source, which is not the primary"),
+    ("move-up", up, "Moves a replica up one level, to the source of its source"),
+    ("match-up", up, "Moves a replica up one level, to the source of its source"),
+    ("take-siblings", take_siblings, "Moves the siblings of a replica below that replica"),
+    ("take-master", take_source, "Swaps a replica with its source, which must not be the primary"),
 ];
 
 /// Function that returns the new source for a server's replicas. `None` means that they reconnect to the same server.
@@ -47,9 +47,9 @@ type NewSource = fn(&Cluster, &ServerAddr) -> Result<Option<ServerAddr>, String>
 
 /// Calls that move a server's replicas and respond with the replicas that were moved.
 const REPLICAS: &[(&str, NewSource, &str)] = &[
-    ("move-up-replicas", above, "Has the replicas of a server replicate from its source"),
-    ("match-up-replicas", above, "Has the replicas of a server replicate from its source"),
-    ("repoint-replicas", |_, _| Ok(None), "Has the replicas of a server connect to it anew"),
+    ("move-up-replicas", above, "Moves the replicas of a server up to that server's source"),
+    ("match-up-replicas", above, "Moves the replicas of a server up to that server's source"),
+    ("repoint-replicas", |_, _| Ok(None), "Restarts replication on the replicas of a server"),
 ];
 
 /// Calls that move a server's replicas to a source given in the path.
@@ -76,7 +76,7 @@ pub(super) fn routes() -> Table {
     for name in ["can-replicate-from", "can-replicate-from-gtid"] {
         table = table.wrapped::<Key>(
             &format!("/{name}/{{host}}/{{port}}/{{below}}/{{below_port}}"),
-            "Whether a server could replicate from another: the message is true or false",
+            "Checks whether a server can replicate from another; Message is true or false",
             get(can_replicate),
         );
     }
@@ -86,7 +86,7 @@ pub(super) fn routes() -> Table {
 fn source(cluster: &Cluster, addr: &ServerAddr) -> Result<ServerAddr, String> {
     let member = cluster.picture.topology().members.get(addr);
     let source = member.and_then(|member| member.sources.first()).cloned();
-    source.ok_or_else(|| format!("{addr} replicates from nobody"))
+    source.ok_or_else(|| format!("{addr} has no replication source"))
 }
 
 fn up(cluster: &Cluster, addr: &ServerAddr) -> Result<Steps, String> {
@@ -101,7 +101,7 @@ fn take_siblings(cluster: &Cluster, addr: &ServerAddr) -> Result<Steps, String> 
 fn take_source(cluster: &Cluster, addr: &ServerAddr) -> Result<Steps, String> {
     let source = source(cluster, addr)?;
     if cluster.head() == Some(&source) {
-        return Err(format!("{source} is the master: graceful-master-takeover puts {addr} in its place"));
+        return Err(format!("{source} is the primary; use graceful-master-takeover to promote {addr}"));
     }
     let mut steps = up(cluster, addr)?;
     steps.push((Action::Relocate, source, Some(addr.clone())));
@@ -126,7 +126,7 @@ async fn one(State(backend): State<Backend>, server: Server, plan: Plan) -> ApiR
     let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     run_steps(&backend, cluster, plan(cluster, &addr)?).await?;
-    Ok(success(format!("{addr} is moved"), current_state(&backend, &cluster.key, &[addr]).await.pop()))
+    Ok(success(format!("Relocated {addr}"), current_state(&backend, &cluster.key, &[addr]).await.pop()))
 }
 
 async fn replicas(
@@ -157,7 +157,7 @@ async fn replicas_below(
 fn pattern(params: &Parameters) -> Result<Option<Regex>, String> {
     let Some(text) = params.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
     Compiler::default().compile(text).map(Some).map_err(|error| match error {
-        PatternError::Syntax => format!("{text:?} is no regular expression"),
+        PatternError::Syntax => format!("{text:?} is not a valid regular expression"),
         limit => format!("{text:?} {limit}"),
     })
 }
@@ -187,7 +187,7 @@ async fn move_replicas(
     // Report only the replicas that really moved. Some may have had to stay, and a script may use the response to
     // decide to shut down the old source.
     moved.retain(|instance| source.is_none_or(|source| instance.replication.master_key == Key::from(source)));
-    Ok(success(format!("Replicas of {addr}: {} moved", moved.len()), moved))
+    Ok(success(format!("Relocated {} replicas of {addr}", moved.len()), moved))
 }
 
 async fn can_replicate(State(backend): State<Backend>, Path((host, port, below, below_port)): Pair) -> ApiResult {

@@ -65,7 +65,7 @@ pub async fn lookup(host: &str) -> Result<Vec<IpAddr>, String> {
         found.await.ok()
     };
     let found = timeout(LOOKUP_TIMEOUT, found).await.ok().flatten();
-    found.ok_or_else(|| format!("the address of {host} could not be looked up in time: ask again"))
+    found.ok_or_else(|| format!("DNS lookup of {host} timed out; try again"))
 }
 
 /// Returns the IP addresses of `host`, which may itself be an IP address.
@@ -119,7 +119,7 @@ async fn among(backend: &Backend, name: &str) -> Result<Vec<Cluster>, String> {
 }
 
 async fn all_for(backend: &Backend, name: &str) -> Result<Vec<Cluster>, String> {
-    backend.complete().await.map_err(|missing| format!("no cluster that answers is called {name:?}: {missing}"))
+    backend.complete().await.map_err(|missing| format!("no responding cluster is named {name:?}: {missing}"))
 }
 
 /// Finds the cluster for a write call. `name` must be the full name of the cluster or of one of its servers.

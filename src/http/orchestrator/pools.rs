@@ -30,7 +30,7 @@ const POOL_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 pub(super) fn routes() -> Table {
     let table = Table::default().wrapped::<String>(
         "/submit-pool-instances/{pool}?instances",
-        "Replaces the list of servers in a pool, for an hour",
+        "Replaces the servers of a pool; the pool expires after an hour",
         get(submit),
     );
     let table = add_query::<BTreeMap<String, Vec<Key>>>(
@@ -42,13 +42,13 @@ pub(super) fn routes() -> Table {
     let table = add_query::<Vec<Instance>>(
         table,
         "heuristic-cluster-pool-instances",
-        "Replicas of a cluster that are in a pool and can be read from",
+        "Responding replicas of a cluster that are in a pool",
         |cluster, pool| json!(replicas(cluster, pool)),
     );
     add_query::<u64>(
         table,
         "heuristic-cluster-pool-lag",
-        "How many seconds the last of them is behind",
+        "Highest replication lag of the replicas in a pool, in seconds",
         |cluster, pool| json!(replicas(cluster, pool).iter().filter_map(Instance::lag_s).max().unwrap_or_default()),
     )
 }
@@ -127,7 +127,10 @@ async fn submit(State(backend): State<Backend>, Path(pool): Path<String>, Query(
     let unknown: Vec<_> = unknown.map(ToString::to_string).collect();
     let message = match unknown.as_slice() {
         [] => format!("Applied {pool} pool instances"),
-        _ => format!("Applied {pool} pool instances, without {}: they belong to no cluster", unknown.join(", ")),
+        _ => format!(
+            "Applied {pool} pool instances, except these servers that belong to no cluster: {}",
+            unknown.join(", ")
+        ),
     };
     Ok(success(message, pool))
 }

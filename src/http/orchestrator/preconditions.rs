@@ -53,7 +53,7 @@ pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Resul
             // The misspelling is orchestrator's.
             return Err(format!(
                 "Desginated instance{name} cannot take over all of its siblings. Error: {sibling} {reason}; \
-                 use begin-downtime to go on without it"
+                 use begin-downtime to continue without that replica"
             ));
         }
     }
@@ -74,7 +74,7 @@ pub(super) fn force_takeover(cluster: &Cluster, to: &str) -> Result<ServerAddr, 
     let primary = cluster.head().ok_or_else(|| no_primary(cluster))?;
     let writable = |addr: &ServerAddr| snapshot.last(addr).is_none_or(|probe| !probe.settings.closed());
     if !writable(primary) || topology.co_primary(primary).is_some_and(writable) {
-        return Err(format!("{}: it must have exactly one writable master", no_primary(cluster)));
+        return Err(format!("{}: the cluster must have exactly one writable master", no_primary(cluster)));
     }
     if !direct_replicas(cluster, primary).contains(&target) {
         let source = topology.members.get(&target).and_then(|member| member.sources.first());
@@ -162,7 +162,7 @@ fn is_locked(cluster: &Cluster, addr: &ServerAddr) -> bool {
 fn immovable(cluster: &Cluster, sibling: &ServerAddr, target: Option<&ServerAddr>) -> Option<&'static str> {
     let answering = |addr: &ServerAddr| cluster.picture.snapshot.servers.get(addr)?.answering();
     match answering(sibling) {
-        None => Some("does not answer"),
+        None => Some("is not responding"),
         Some(_) if is_locked(cluster, sibling) => Some("is under maintenance"),
         Some(probe) => incompatible(probe, target.and_then(answering)?),
     }

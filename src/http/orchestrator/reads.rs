@@ -23,9 +23,9 @@ use crate::core::snapshot::{Reach, ServerState};
 pub(super) fn routes() -> Table {
     let mut table = Table::default();
     for (name, layout, about) in [
-        ("topology", Layout::Plain, "The tree of a cluster as text"),
-        ("topology-tabulated", Layout::Tabulated, "The same in columns"),
-        ("topology-tags", Layout::Tags, "The same with the tags of each server"),
+        ("topology", Layout::Plain, "The replication topology of a cluster as text"),
+        ("topology-tabulated", Layout::Tabulated, "The replication topology of a cluster as text, in columns"),
+        ("topology-tags", Layout::Tags, "The replication topology of a cluster as text, with each server's tags"),
     ] {
         let by_hint = get(move |backend, hint: Path<String>| text(backend, hint.0, layout));
         let by_server = get(move |backend, server: Path<(String, String)>| text(backend, named(&server.0), layout));
@@ -39,10 +39,10 @@ pub(super) fn routes() -> Table {
 }
 
 fn servers() -> Table {
-    let matching = "Servers of which some name has a text";
-    let (downtimed_summary, problems_summary) = ("Servers that are left alone for a while", "Servers with a problem");
+    let matching = "Searches servers by address, alias, version, cluster name or server_id";
+    let (downtimed_summary, problems_summary) = ("Servers in downtime", "Servers with a problem");
     Table::default()
-        .plain::<Instance>("/instance/{host}/{port}", "A server", get(one))
+        .plain::<Instance>("/instance/{host}/{port}", "The state of a server", get(one))
         .plain::<Vec<Instance>>("/instance-replicas/{host}/{port}", "The replicas of a server", get(replicas))
         .plain::<Vec<Instance>>("/all-instances", "All servers", get(|backend| found(backend, String::new())))
         .plain::<Vec<Instance>>(
@@ -67,10 +67,14 @@ fn servers() -> Table {
             problems_summary,
             get(|backend, Path(hint): Path<String>| problems(backend, Some(hint))),
         )
-        .wrapped::<Key>("/resolve/{host}/{port}", "The server that a name means, if it answers", get(resolve))
+        .wrapped::<Key>(
+            "/resolve/{host}/{port}",
+            "Resolves a name to a known server; fails if the server's port does not respond",
+            get(resolve),
+        )
         .wrapped::<Vec<String>>(
             "/locate-gtid-errant/{host}/{port}",
-            "The binary logs of a server that have transactions which its primary lacks",
+            "The binary logs of a server that contain errant transactions",
             get(errant),
         )
 }
@@ -79,14 +83,18 @@ fn clusters() -> Table {
     let by_server = |Path(server): Path<(String, String)>| named(&server);
     let by_hint = || get(|backend, Path(hint): Path<String>| of(backend, hint, members));
     let info = || get(|backend, Path(hint): Path<String>| of(backend, hint, Cluster::info));
-    let (servers, about) = ("The servers of a cluster", "A cluster");
+    let (servers, about) = ("The servers of a cluster", "The summary of a cluster");
     Table::default()
         .plain::<Vec<String>>(
             "/clusters",
-            "All clusters by name",
+            "The names of all clusters",
             get(|backend| all(backend, |cluster| cluster.name())),
         )
-        .plain::<Vec<ClusterInfo>>("/clusters-info", "All clusters", get(|backend| all(backend, Cluster::info)))
+        .plain::<Vec<ClusterInfo>>(
+            "/clusters-info",
+            "The summaries of all clusters",
+            get(|backend| all(backend, Cluster::info)),
+        )
         .plain::<Vec<Instance>>("/masters", "The primaries that accept writes", get(masters))
         .plain::<Option<Instance>>(
             "/master/{hint}",
@@ -104,13 +112,13 @@ fn clusters() -> Table {
         .plain::<ClusterInfo>("/cluster-info/alias/{hint}", about, info())
         .plain::<Vec<Instance>>(
             "/cluster-osc-replicas/{hint}",
-            "Replicas by which a schema change may judge how far behind all are",
+            "Replicas whose lag an online schema change can monitor",
             get(|backend, Path(hint): Path<String>| of(backend, hint, checked_replicas)),
         )
 }
 
 fn analysis_routes() -> Table {
-    let about = "What is wrong, by server";
+    let about = "Failures and topology warnings, by server";
     Table::default()
         .wrapped::<Vec<Entry>>("/replication-analysis", about, get(|backend| analyses(backend, None)))
         .wrapped::<Vec<Entry>>(
@@ -236,7 +244,7 @@ async fn resolve(State(backend): State<Backend>, Path(server): Path<(String, Str
     let (cluster, addr) = found.map_err(|unknown| format!("{unknown} (only servers that Baton knows are resolved)"))?;
     match cluster.picture.snapshot.servers.get(&addr).map(ServerState::reach) {
         Some(Reach::Failing(failure)) if !failure.kind.alive() => Err(format!("{addr}: {}", failure.shown()).into()),
-        Some(Reach::Unknown) | None => Err(format!("{addr} was not looked at yet").into()),
+        Some(Reach::Unknown) | None => Err(format!("{addr} has not been probed yet; try again").into()),
         Some(_) => Ok(success(format!("Instance resolved as {addr}"), Key::from(&addr))),
     }
 }

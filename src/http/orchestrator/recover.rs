@@ -26,7 +26,7 @@ const REASON_LEN_MAX: usize = 256;
 
 pub(super) fn routes() -> Table {
     let mut table = Table::default();
-    let about = "Does now what Baton would do about a dead server";
+    let about = "Starts the recovery of a dead server immediately";
     for (name, lite) in [("recover", false), ("recover-lite", true)] {
         table = table
             .wrapped::<Option<Key>>(
@@ -73,7 +73,7 @@ async fn recover(
         let spec = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
         backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
         let successor = to.as_ref().or_else(|| cluster.head());
-        return Ok(success(format!("{addr} has no replicas any more"), successor.map(Key::from)));
+        return Ok(success(format!("Relocated the replicas of {addr}"), successor.map(Key::from)));
     }
     let candidates = to.clone().map_or_else(|| preconditions::direct_replicas(cluster, &addr), |to| vec![to]);
     preconditions::check_placement(cluster, &addr, &candidates)?;

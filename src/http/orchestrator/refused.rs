@@ -6,31 +6,32 @@ use serde_json::{Value, json};
 
 use super::{error, table::Table};
 
-const LEASE: &str = "a Lease decides who leads; raft-yield-hint has another replica lead";
-const GTID: &str = "servers are moved by GTID: relocate does it";
-const METRICS: &str = "metrics are for Prometheus, at /metrics of another port";
+const LEASE: &str = "the leader is elected with a Kubernetes Lease, not Raft; use raft-yield-hint to change the leader";
+const GTID: &str = "Baton moves replicas only by GTID; use relocate";
+const METRICS: &str = "scrape the Prometheus metrics at /metrics on the operator's metrics port";
 
 /// Calls that always fail, with the reason.
 const REFUSED: &[(&[&str], &str)] = &[
-    (
-        &["enable-gtid", "disable-gtid"],
-        "a replica that is moved uses GTID where both servers have it: relocate does it",
-    ),
+    (&["enable-gtid", "disable-gtid"], "use relocate, which enables GTID auto-positioning if both servers have GTIDs"),
     (
         &["change-master-credentials"],
-        "a replica that is moved gets the account in the Secret of the MysqlCluster (replication-username)",
+        "set replication-username and replication-password in the cluster's Secret; a replica gets them when it \
+         is relocated",
     ),
-    (&["kill-query"], "no client's statement is ended on demand: run KILL on the server"),
+    (&["kill-query"], "run KILL on the server"),
     (&["last-pseudo-gtid", "master-equivalent", "regroup-replicas-bls"], GTID),
-    (&["make-master", "make-local-master"], "graceful-master-takeover makes a replica the master"),
-    (&["snapshot-topologies"], "no history of topologies is kept; audit-recovery tells what was changed"),
+    (&["make-master", "make-local-master"], "use graceful-master-takeover to promote a replica"),
+    (&["snapshot-topologies"], "Baton keeps no topology history; use audit-recovery to list past recoveries"),
     (
         &["register-hostname-unresolve", "deregister-hostname-unresolve"],
-        "replicas are given the names by which the MysqlCluster knows their sources",
+        "replicas connect to their source by the address that the MysqlCluster uses for it",
     ),
-    (&["headers"], "headers are not told, because they can hold passwords"),
+    (&["headers"], "request headers can contain passwords"),
     (&["raft-add-peer", "raft-remove-peer", "raft-snapshot", "raft-follower-health-report"], LEASE),
-    (&["raft-peers", "raft-status"], "status tells who leads, and kubectl get pods which replicas there are"),
+    (
+        &["raft-peers", "raft-status"],
+        "use status to find the leader, and kubectl get pods to list the operator replicas",
+    ),
     (&["discovery-metrics-aggregated", "discovery-queue-metrics-aggregated"], METRICS),
     (&["backend-query-metrics-aggregated", "write-buffer-metrics-aggregated"], METRICS),
 ];
@@ -56,9 +57,9 @@ const EMPTY: &[(&[&str], &str)] = &[
             "agent-custom-command",
             "seeds",
         ],
-        "there are no agents on database servers",
+        "Baton has no agents on database servers",
     ),
-    (&["replication-analysis-changelog"], "Events of the MysqlCluster and metrics tell what was wrong and when"),
+    (&["replication-analysis-changelog"], "see the Events of the MysqlCluster and the metrics for past problems"),
     (&["discovery-metrics-raw", "discovery-queue-metrics-raw"], METRICS),
     (&["backend-query-metrics-raw", "write-buffer-metrics-raw"], METRICS),
 ];
@@ -67,7 +68,7 @@ pub(super) fn routes() -> Table {
     let mut table = Table::default();
     for (names, reason) in REFUSED {
         for name in *names {
-            let why = format!("{name} does nothing here: {reason}");
+            let why = format!("{name} is not supported: {reason}");
             let call = || {
                 let why = why.clone();
                 get(async move || error(why))
@@ -77,7 +78,7 @@ pub(super) fn routes() -> Table {
         }
     }
     for (names, reason) in EMPTY {
-        let about = format!("Nothing: {reason}");
+        let about = format!("Always returns an empty list: {reason}");
         for path in names.iter().flat_map(|name| [format!("/{name}"), format!("/{name}/{{*rest}}")]) {
             let call = get(async || Json::<Value>(json!([])).into_response());
             table = table.plain::<Vec<Value>>(&path, &about, call);

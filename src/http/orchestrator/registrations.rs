@@ -66,32 +66,32 @@ pub(super) fn routes() -> Table {
         })
     };
     let ends = |kind| get(move |backend, Path(server): Path<Server>| end(backend, kind, server));
-    let downtime_summary = "Leaves a server alone, whatever happens to it";
-    let maintenance_summary = "Says that somebody works on a server, and nobody else is to";
+    let downtime_summary = "Begins a downtime, during which Baton takes no automatic action on the server";
+    let maintenance_summary = "Begins maintenance on a server, which only one owner can hold at a time";
     Table::default()
         .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}", downtime_summary, begins(Kind::Downtime))
         .wrapped::<Key>("/begin-downtime/{host}/{port}/{owner}/{reason}/{length}", downtime_summary, get(downtime))
-        .wrapped::<Key>("/end-downtime/{host}/{port}", "Ends that", ends(Kind::Downtime))
+        .wrapped::<Key>("/end-downtime/{host}/{port}", "Ends the downtime of a server", ends(Kind::Downtime))
         .wrapped::<Key>(
             "/begin-maintenance/{host}/{port}/{owner}/{reason}",
             maintenance_summary,
             begins(Kind::Maintenance),
         )
-        .wrapped::<Key>("/end-maintenance/{host}/{port}", "Ends that", ends(Kind::Maintenance))
-        .wrapped::<Key>("/end-maintenance/{id}", "Ends the maintenance with a number", get(end_by_id))
+        .wrapped::<Key>("/end-maintenance/{host}/{port}", "Ends the maintenance of a server", ends(Kind::Maintenance))
+        .wrapped::<Key>("/end-maintenance/{id}", "Ends the maintenance with the given ID", get(end_by_id))
         .wrapped::<Option<Key>>(
             "/in-maintenance/{host}/{port}",
-            "Whether somebody works on a server: the message is true or false",
+            "Checks whether a server is under maintenance; Message is true or false",
             get(in_maintenance),
         )
-        .plain::<Vec<Maintenance>>("/maintenance", "Servers that somebody works on", get(maintenance))
+        .plain::<Vec<Maintenance>>("/maintenance", "Servers under maintenance", get(maintenance))
         .wrapped::<Key>(
             "/register-candidate/{host}/{port}/{rule}",
-            "Gives a server a promotion rule, for an hour",
+            "Sets the promotion rule of a server for an hour",
             get(candidate),
         )
         .plain::<Vec<Rule>>("/bulk-promotion-rules", "The promotion rules of all servers", get(rules))
-        .wrapped::<String>("/set-cluster-alias/{hint}?alias", "Gives a cluster another name", get(alias))
+        .wrapped::<String>("/set-cluster-alias/{hint}?alias", "Sets or removes the alias of a cluster", get(alias))
 }
 
 /// Parses a duration in orchestrator's format: a number followed by `s`, `m`, `h`, `d` or `w`.
@@ -99,7 +99,8 @@ fn length(text: &str) -> Result<SignedDuration, String> {
     let units = [("s", 1), ("m", 60), ("h", 3600), ("d", 86_400), ("w", 604_800)];
     let read = |(unit, seconds)| Some((text.strip_suffix(unit)?.parse::<u32>().ok()?, seconds));
     let found = units.into_iter().find_map(read);
-    let (count, seconds) = found.ok_or_else(|| format!("{text:?} is no length of time like 30s, 10m, 2h, 3d or 1w"))?;
+    let (count, seconds) =
+        found.ok_or_else(|| format!("invalid duration {text:?}; expected a value such as 30s, 10m, 2h, 3d or 1w"))?;
     Ok(SignedDuration::from_secs(i64::from(count) * seconds))
 }
 
@@ -133,7 +134,7 @@ async fn begin(
         Ok(())
     };
     backend.register(&cluster.key, Box::new(change)).await?;
-    Ok(success(format!("{addr} is left alone until {}", stamp(until)), Key::from(&addr)))
+    Ok(success(format!("{kind:?} of {addr} has begun and ends at {}", stamp(until)), Key::from(&addr)))
 }
 
 async fn end(State(backend): State<Backend>, kind: Kind, server: Server) -> ApiResult {
@@ -200,7 +201,7 @@ async fn maintenance(State(backend): State<Backend>) -> ApiResult {
 async fn end_by_id(State(backend): State<Backend>, Path(wanted): Path<u64>) -> ApiResult {
     let clusters = backend.all().await;
     let found = under_maintenance(&clusters).find(|(cluster, _, window)| id(cluster, window) == wanted);
-    let (cluster, addr, _) = found.ok_or_else(|| format!("no maintenance has the number {wanted}"))?;
+    let (cluster, addr, _) = found.ok_or_else(|| format!("no maintenance has the ID {wanted}"))?;
     end_of(&backend, cluster, Kind::Maintenance, &addr).await
 }
 
@@ -217,7 +218,7 @@ async fn candidate(
 ) -> ApiResult {
     let named = RULES.iter().find(|(_, _, name)| *name == rule);
     let known = || RULES.map(|(_, _, name)| name).join(", ");
-    let (rule, ..) = named.ok_or_else(|| format!("{rule:?} is no promotion rule: {}", known()))?;
+    let (rule, ..) = named.ok_or_else(|| format!("invalid promotion rule {rule:?}; expected one of {}", known()))?;
     let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &(host, port))?;
     let entry = Candidate::new(addr.to_string(), *rule, after(cluster.seen_at, RULE_LIFETIME));
@@ -265,11 +266,11 @@ async fn alias(State(backend): State<Backend>, Path(hint): Path<String>, Query(p
     let alias = params.get("alias").map(|alias| alias.trim().to_owned()).filter(|alias| !alias.is_empty());
     let taken = |other: &&Cluster| alias.as_ref().is_some_and(|alias| other.is_called(alias));
     if let Some(other) = clusters.iter().filter(|other| other.key != cluster.key).find(taken) {
-        return Err(format!("the cluster {} has that name", other.key).into());
+        return Err(format!("the alias is already a name of cluster {}", other.key).into());
     }
     let message = match &alias {
         Some(alias) => format!("Alias of {} is now {alias}", cluster.name()),
-        None => format!("{} has its own name again", cluster.name()),
+        None => format!("Removed the alias of {}", cluster.name()),
     };
     let change = move |registered: &mut MysqlRegistrationSpec| {
         registered.alias.clone_from(&alias);

@@ -15,7 +15,7 @@ use crate::core::{
 pub(super) fn routes() -> Table {
     Table::default().wrapped::<Vec<String>>(
         "/restart-replica-statements/{host}/{port}?q",
-        "The statements that stop a replica, and those that start it again; Baton runs none of them",
+        "Returns the statements that stop and restart replication, without executing them",
         get(statements),
     )
 }
@@ -28,9 +28,9 @@ async fn statements(
     let clusters = backend.all().await;
     let (cluster, addr) = names::server(&backend, &clusters, &server).await?;
     let state = cluster.picture.snapshot.servers.get(&addr);
-    let probe = state.and_then(|state| state.answering()).ok_or_else(|| format!("{addr} does not answer"))?;
+    let probe = state.and_then(|state| state.answering()).ok_or_else(|| format!("{addr} is not responding"))?;
     if probe.channels.len() > 1 {
-        return Err(format!("{addr} replicates from several servers: stop and start each of its channels").into());
+        return Err(format!("{addr} has several replication channels; stop and start each channel manually").into());
     }
     let query = params.get("q").map(String::as_str).unwrap_or_default();
     Ok(success(format!("Statements for {addr}"), around(probe, query)))
@@ -68,7 +68,7 @@ mod tests {
         let all = "STOP REPLICA IO_THREAD; STOP REPLICA SQL_THREAD; SET GLOBAL x = 1; \
                    START REPLICA SQL_THREAD; START REPLICA IO_THREAD;";
         assert_eq!(statements(probe), all);
-        assert_eq!(around(probe, "").len(), 4, "without a statement there is none");
+        assert_eq!(around(probe, "").len(), 4, "an empty statement must be omitted");
         for (version, word) in [(Version::mysql(8, 0, 21), "SLAVE"), (Version::mariadb(11, 4, 2), "ALL SLAVES")] {
             probe.identity.version = version;
             assert_eq!(statements(probe), all.replace("REPLICA", word));

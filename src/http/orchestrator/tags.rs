@@ -35,15 +35,15 @@ impl Selector {
         let (negated, text) = text.trim().strip_prefix('~').map_or((false, text.trim()), |rest| (true, rest));
         let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
         if name.is_empty() || name.contains(['~', ',']) {
-            return Err(format!("{text:?} is no tag: name or name=value"));
+            return Err(format!("invalid tag {text:?}; expected name or name=value"));
         }
         Ok(Self { name: name.to_owned(), value, negated })
     }
 
     /// Parses a single tag. Negation with `~` is an error.
     fn single(text: Option<&String>) -> Result<Self, String> {
-        let one = Self::parse(text.ok_or("tag is missing")?)?;
-        if one.negated { Err("~ is for tagged alone".to_owned()) } else { Ok(one) }
+        let one = Self::parse(text.ok_or("the tag parameter is required")?)?;
+        if one.negated { Err("only the tagged call accepts ~ before a tag".to_owned()) } else { Ok(one) }
     }
 
     fn matches(&self, tag: &Tag) -> bool {
@@ -74,36 +74,36 @@ pub(super) fn routes() -> Table {
         )
         .wrapped::<Key>(
             "/tag/{host}/{port}?tag",
-            "Gives a server a tag",
+            "Sets a tag on a server",
             get(|backend, server: Path<Server>, Query(params): Parameters| {
                 tag(backend, server.0, params.get("tag").cloned())
             }),
         )
         .wrapped::<Key>(
             "/tag/{host}/{port}/{name}/{value}",
-            "Gives a server a tag",
+            "Sets a tag on a server",
             get(|backend, Path((host, port, name, value)): Valued| {
                 tag(backend, (host, port), Some(format!("{name}={value}")))
             }),
         )
         .wrapped::<Vec<Key>>(
             "/untag/{host}/{port}?tag",
-            "Takes a tag from a server",
+            "Removes a tag from a server",
             get(|backend, server: Path<Server>, params| untag(backend, Some(server.0), params)),
         )
         .wrapped::<Vec<Key>>(
             "/untag-all?tag",
-            "Takes a tag from all servers",
+            "Removes a tag from all servers",
             get(|backend, params| untag(backend, None, params)),
         )
         .plain::<Vec<Key>>(
             "/tagged?tag",
-            "Servers that have all of some tags",
+            "Servers that match all of the given tags",
             get(|backend, params| tagged(backend, None, params)),
         )
         .plain::<Vec<Key>>(
             "/tagged/{host}/{port}?tag",
-            "The same for one server",
+            "The server, if it matches all of the given tags",
             get(|backend, server: Path<Server>, params| tagged(backend, Some(server.0), params)),
         )
 }
@@ -148,7 +148,7 @@ async fn tag(State(backend): State<Backend>, server: Server, text: Option<String
         Ok(())
     };
     backend.register(&cluster.key, Box::new(change)).await?;
-    Ok(success(format!("{addr} is tagged"), Key::from(&addr)))
+    Ok(success(format!("Tagged {addr}"), Key::from(&addr)))
 }
 
 /// Returns the clusters to search, and the server's address if the call names a server.
@@ -188,8 +188,12 @@ async fn untag(State(backend): State<Backend>, server: Option<Server>, Query(par
 
 /// Responds with the servers that match all of the listed tag selectors.
 async fn tagged(State(backend): State<Backend>, server: Option<Server>, Query(params): Parameters) -> ApiResult {
-    let selector =
-        params.get("tag").ok_or("tag is missing")?.split(',').map(Selector::parse).collect::<Result<Vec<_>, _>>()?;
+    let selector = params
+        .get("tag")
+        .ok_or("the tag parameter is required")?
+        .split(',')
+        .map(Selector::parse)
+        .collect::<Result<Vec<_>, _>>()?;
     let (clusters, only) = search_scope(&backend, server, cluster::server_by_prefix).await?;
     let servers = clusters.iter().flat_map(|cluster| cluster.servers().map(move |addr| (cluster, addr)));
     let servers = servers.filter(|(_, addr)| only.as_ref().is_none_or(|only| only == *addr));

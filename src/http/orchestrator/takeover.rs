@@ -42,8 +42,8 @@ impl Call {
             (Self::GracefulAuto, false) => "Switches over from a healthy primary to the best replica",
             (Self::ForceFailover, false) => "Fails over to the best replica, whatever the state of the primary",
             (Self::ForceTakeover, true) => "Fails over to a direct replica, whatever the state of the primary",
-            (Self::ForceFailover, true) => "Refused: force-master-takeover takes a target",
-            (Self::ForceTakeover, false) => "Refused: force-master-failover chooses a target",
+            (Self::ForceFailover, true) => "Always fails; use force-master-takeover to name a target",
+            (Self::ForceTakeover, false) => "Always fails; use force-master-failover to let Baton choose the target",
         }
     }
 }

@@ -337,7 +337,7 @@ async fn analyses_use_orchestrators_codes() {
     assert_eq!(
         get("/api/replication-analysis").await.1["Details"],
         json!([]),
-        "a dead replica is a problem, and no more"
+        "a dead replica must not have an analysis entry"
     );
 }
 
@@ -368,7 +368,7 @@ async fn api_is_served_under_a_prefix_and_supports_gzip() {
     let packed = get("/orc/api/all-instances", "gzip").await;
     assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
     let bytes = axum::body::to_bytes(packed.into_body(), 1 << 20).await.unwrap();
-    assert_eq!(bytes[..2], [0x1f, 0x8b], "as gzip begins");
+    assert_eq!(bytes[..2], [0x1f, 0x8b], "expected the gzip magic number");
 }
 
 #[tokio::test]

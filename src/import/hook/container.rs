@@ -67,7 +67,7 @@ fn obstacle_within(command: &str, depth: u8) -> Option<String> {
         let name = program.as_deref().unwrap_or_default();
         let written = std::mem::take(&mut redirected);
         if (written || WRITERS.contains(&name)) && is_read_only(&text, moved) {
-            return Some(format!("it writes to {text}, and a hook can write only to /tmp"));
+            return Some(format!("the command writes to {text}, but a hook can write only to /tmp"));
         }
         if matches!(name, "sh" | "bash") && depth > 0 {
             if let Some(found) = obstacle_within(&text, depth - 1) {
@@ -76,7 +76,7 @@ fn obstacle_within(command: &str, depth: u8) -> Option<String> {
         } else if program.is_none() && !written && !is_prefix(&text) {
             let name = text.rsplit('/').next().unwrap_or_default();
             if name == "sudo" {
-                return Some("it uses sudo, and a hook cannot become root".to_owned());
+                return Some("the command uses sudo, but a hook cannot become root".to_owned());
             }
             moved |= name == "cd";
             program = Some(name.to_owned());

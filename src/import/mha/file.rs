@@ -61,8 +61,10 @@ impl File {
                 file.default.extend(section.values);
             } else {
                 let name = shortened(&section.name);
-                parser
-                    .warn(section.line, &format!("[{name}] is ignored, as in MHA: only [server default] counts here"));
+                parser.warn(
+                    section.line,
+                    &format!("[{name}] is ignored, as in MHA: the global file may only set [server default]"),
+                );
             }
         }
         parser.global = false;
@@ -78,7 +80,7 @@ impl File {
                 file.others.extend(section.values.keys());
             } else {
                 let name = shortened(&section.name);
-                let problem = format!("[{name}] is not a section of MHA: use [server default], [server1] or [binlog1]");
+                let problem = format!("[{name}] is not an MHA section; use [server default], [server1] or [binlog1]");
                 parser.refuse(section.line, &problem);
             }
         }
@@ -163,7 +165,7 @@ impl Parser {
             let suggestion = suggestion.map(|suggestion| format!("; did you mean {suggestion}?")).unwrap_or_default();
             let is_name = name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'));
             let name = if is_name && !name.is_empty() { shortened(name) } else { "the text before =".to_owned() };
-            return self.refuse(line, &format!("{name} is not a setting of MHA{suggestion}"));
+            return self.refuse(line, &format!("{name} is not an MHA setting{suggestion}"));
         };
         let Some(section) = section else {
             return self.refuse(line, &format!("{name} is outside a section: put [server default] above it"));
@@ -175,7 +177,7 @@ impl Parser {
             Err(problem) => return self.refuse(line, &problem),
         };
         if value::is_password(name) && [" #", "\t#", " ;", "\t;"].iter().any(|mark| value.contains(mark)) {
-            self.warn(line, &format!("what looks like a comment is part of {name}, as in MHA"));
+            self.warn(line, &format!("the text after # or ; is part of {name} and not a comment, as in MHA"));
         }
         if section.values.insert(name, value.clone()).is_some_and(|earlier| earlier != value) {
             let section = shortened(&section.name);

@@ -79,16 +79,17 @@ pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, report: &mut Repor
         for setting in [FAILOVER, ONLINE_CHANGE] {
             report.note(
                 setting,
-                "it is called only with --command=start, when the new primary accepts writes. If its stop command \
-                 removes an address from the old primary, do that in start too",
+                "the script is called only with --command=start, after the new primary is writable; if its stop \
+                 command removes an IP address from the old primary, do that in start too",
             );
             if file.any("ssh_user").is_none() {
-                report.note(setting, "the file has no ssh_user, so the script gets root");
+                report.note(setting, "the file has no ssh_user, so the script is called with the SSH user root");
             }
         }
         report.note(
             SHUTDOWN,
-            "the failover waits for it; it gets --command=stop, never stopssh, as Baton does not try SSH",
+            "the failover waits for the script, which is called with --command=stop and never stopssh, because Baton \
+             does not use SSH",
         );
     }
     let passwords =
@@ -246,7 +247,7 @@ impl Cluster<'_> {
         call.lines.extend(call.after.map(str::to_owned));
         let mut sources: BTreeSet<_> = self.file.servers.iter().map(command).collect();
         let text = if sources.iter().any(|source| split(source).unfinished) {
-            Err("it has a quote that is not closed".to_owned())
+            Err("the command has an unclosed quote".to_owned())
         } else {
             Ok(call.lines.join("\n"))
         };

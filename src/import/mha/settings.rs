@@ -88,14 +88,19 @@ pub const GROUPS: &[Group] = &[
 pub(super) const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["use_gtid_auto_pos"],
-        "MHA also works without GTIDs; Baton only watches a cluster that has none, and does not replace its primary",
+        "MHA also works without GTIDs; Baton monitors a cluster without them, but does not replace its primary",
     ),
     (
         &["master_binlog_dir"],
-        "MHA fetches from the machine of a dead primary what no replica has; Baton does not. durability.mode SemiSync lets \
-         no acknowledged transaction be there alone, failover.export saves what is found there later",
+        "MHA fetches unreplicated transactions from a dead primary's host; Baton does not. Set durability.mode to \
+         SemiSync so that every confirmed write is on a replica, and failover.export to export transactions found \
+         on the old primary later",
     ),
-    (&["ping_interval"], "MHA looks every 3 s; Baton every 500 ms, and notices a closed connection at once"),
+    (&["ping_interval"], "MHA pings every 3s; Baton probes every 500ms, and detects a closed connection immediately"),
     (&["ignore_fail"], "MHA does not fail over while a replica is broken; Baton does"),
-    (&["ping_type"], "neither tries out whether the primary can still commit; detection.writeCanary On does"),
+    (
+        &["ping_type"],
+        "by default, neither MHA nor Baton tests whether the primary can commit; set detection.writeCanary to On \
+         to test that",
+    ),
 ];

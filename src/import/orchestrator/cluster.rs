@@ -55,11 +55,15 @@ impl<'a> Specs<'a> {
         let locations = LOCATIONS.map(|(setting, query, what)| {
             let pattern = file.text(setting)?;
             if file.text(query).is_some() {
-                report.value(setting, format!("not used, as {query} is asked"));
+                report.value(setting, format!("ignored, because {query} takes precedence"));
                 return None;
             }
-            report.value(setting, format!("{what} of the servers that are named"));
-            report.note(setting, "of servers that Baton finds itself it is not known: name all, or give a query");
+            report.value(setting, format!("{what} of the listed servers"));
+            report.note(
+                setting,
+                "the pattern does not apply to discovered servers; list all servers in spec.servers, or set a query \
+                 in spec.queries",
+            );
             Some((setting, compile(pattern, true).ok()?))
         });
         let ignored = file.texts(IGNORED);
@@ -79,7 +83,10 @@ impl<'a> Specs<'a> {
         let mut spec = self.common.clone();
         spec.cluster_name = Some(cluster.name.clone()).filter(|name| name != object);
         if spec.cluster_name.is_some() {
-            report.note("DetectClusterAliasQuery", format!("not asked in {object}, whose clusterName is given"));
+            report.note(
+                "DetectClusterAliasQuery",
+                format!("the query is not used for {object}, because its spec.clusterName is set"),
+            );
         }
         let ports: Vec<_> = cluster.servers.iter().map(|server| server.addr.port()).collect();
         if let [port, rest @ ..] = ports.as_slice()
@@ -105,20 +112,23 @@ impl<'a> Specs<'a> {
         let ignored = |server: &Seed| self.ignored.is_match(server.addr.host().as_bytes());
         match filters.select(cluster) {
             Selected::Yes if !cluster.servers.iter().any(ignored) => return Mode::Automatic,
-            Selected::Yes => report.note(IGNORED, format!("it matches a server of {name}: DetectOnly")),
+            Selected::Yes => {
+                report.note(IGNORED, format!("a filter matches a server of {name}, so the mode is DetectOnly"))
+            }
             Selected::Perhaps => {
-                report.note(
-                    setting,
-                    format!("{name} is selected by some of its addresses and not by others: DetectOnly"),
-                );
+                report
+                    .note(setting, format!("the filters match only some servers of {name}, so the mode is DetectOnly"));
             }
             Selected::No => {
                 if filters.by_alias {
                     let text = "alias filters are compared with the cluster's name, because the import cannot query the \
-                                servers for aliases: give --cluster ALIAS=HOST:PORT";
+                         servers for aliases; pass --cluster ALIAS=HOST:PORT";
                     report.note(setting, text);
                 }
-                report.note(setting, format!("no filter matches the name or an address of {name}: DetectOnly"));
+                report.note(
+                    setting,
+                    format!("no filter matches the name or an address of {name}, so the mode is DetectOnly"),
+                );
             }
         }
         Mode::DetectOnly
@@ -131,7 +141,7 @@ impl<'a> Specs<'a> {
             let (setting, pattern) = place.as_ref()?;
             let found = captured(pattern, host).filter(|place| place.chars().count() <= PLACE_LEN_MAX);
             if found.is_none() {
-                report.note(setting, format!("it finds nothing in {host}"));
+                report.note(setting, format!("the pattern extracts no usable value from {host}"));
             }
             found
         });

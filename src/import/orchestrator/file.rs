@@ -46,7 +46,7 @@ impl File {
                 Some((known, kind)) => {
                     problems.extend(problem(known, kind, &value));
                     if file.settings.get(known).is_some_and(|earlier| *earlier != value) {
-                        file.warnings.push(format!("{known} is set twice; the last value counts, as in orchestrator"));
+                        file.warnings.push(format!("{known} is set twice; the last value is used, as in orchestrator"));
                     }
                     file.settings.insert(known, value);
                 }

@@ -71,7 +71,8 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
     let command = background.map_or(trimmed, str::trim_end);
     let text = match setting {
         TAKE_MASTER => Ok(format!("{TAKEN}{command}")),
-        _ => with_variables(command).map_err(|problem| format!("{problem}; put it into the image")),
+        _ => with_variables(command)
+            .map_err(|problem| format!("{problem}; move the command to a script in the hook image")),
     };
     Script {
         setting,
@@ -91,21 +92,24 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
 fn remarks(setting: &'static str, script: &Script, report: &mut ReportBuilder) {
     let (name, text) = (&script.name, script.text.as_deref().unwrap_or_default());
     if !script.waits {
-        report.note(setting, format!("{name}: & at its end has become wait: false"));
+        report.note(setting, format!("{name}: the trailing & was converted to wait: false"));
     }
     if text.contains(COORDINATES) {
-        report
-            .note(setting, format!("{name}: the new primary's binary log coordinates are not told; the text is empty"));
+        report.note(
+            setting,
+            format!("{name}: Baton does not provide the new primary's binary log coordinates, so the value is empty"),
+        );
     }
     if setting == TAKE_MASTER {
         report.note(
             setting,
-            "they run after each failover and switchover, with the new and the old primary as arguments",
+            "these hooks run after each failover and switchover, with the new and the old primary as arguments",
         );
     }
     if setting == "OnFailureDetectionProcesses" {
-        let text = "they ran for each failure that was seen, and run for each failover that Baton begins by itself or would \
-                    begin if it were not held back; of the others Events and metrics tell";
+        let text = "orchestrator ran these commands for every detected failure; Baton runs them only for a failure that \
+             starts an automatic failover, or would if the failover were not blocked. Other failures appear in \
+             Events and metrics";
         report.note(setting, text);
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn parse(text: &str) -> Result<(Entries, Option<String>), Refused> {
     let text = without_comments(&normalized(text)?);
     let mut stream = serde_json::Deserializer::from_str(&text).into_iter::<Entries>();
     let entries = stream.next().ok_or_else(|| "the file is empty: expected a JSON object".to_owned())?;
-    let entries = entries.map_err(|error| format!("the file is not a configuration in JSON: {error}"))?;
+    let entries = entries.map_err(|error| format!("failed to parse the file as JSON: {error}"))?;
     let rest = text.get(stream.byte_offset()..).unwrap_or_default().trim_start();
     let warning = (!rest.is_empty()).then(|| {
         let line = text.matches('\n').count() - rest.matches('\n').count() + 1;

@@ -31,7 +31,7 @@ const FIELDS: [&str; 13] = [
     "queries.zone",
 ];
 /// Report text for the settings that a reload does not apply.
-const NOT_RELOADED: &str = "it stays as the MysqlCluster has it";
+const NOT_RELOADED: &str = "a reload does not change this setting; edit the MysqlCluster or its Secret";
 
 /// Returns the partial spec that a file sets, and a report with one line per setting.
 ///
@@ -46,7 +46,7 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
     let mut report = ReportBuilder::default();
     let common = spec::common(&file, SECRET, &Options::default(), &mut report);
     let common = serde_json::to_value(common).map_err(|error| error.to_string())?;
-    file.empty().for_each(|name| report.value(name, "nothing, as it is empty"));
+    file.empty().for_each(|name| report.value(name, "not set, because the setting is empty"));
     let (groups, given) = (settings::all().into_iter().map(restrict_to_reloadable).collect::<Vec<_>>(), file.given());
     let mut spec: BTreeMap<&str, Map<String, Value>> = BTreeMap::new();
     for group in groups.iter().filter(|group| group.settings.iter().any(|(name, _)| given.contains(name))) {
@@ -75,10 +75,10 @@ fn lines(report: &Report, file: &File) -> String {
     let taken = report.taken.iter().map(|line: &Line| {
         let notes = line.notes.iter().map(String::as_str);
         let parts: Vec<_> = std::iter::once(line.text.as_str()).chain(notes).collect();
-        format!("taken over: {}: {}", line.name, parts.join("; "))
+        format!("applied: {}: {}", line.name, parts.join("; "))
     });
     let left = [&report.placed, &report.dropped, &report.unknown].into_iter().flatten();
-    let left = left.map(|line| format!("not taken over: {}: {}", line.name, line.text));
+    let left = left.map(|line| format!("not applied: {}: {}", line.name, line.text));
     taken.chain(left).chain(bounded(file.warnings.clone())).collect::<Vec<_>>().join("\n")
 }
 

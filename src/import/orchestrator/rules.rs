@@ -26,10 +26,10 @@ pub(super) fn violations(file: &File) -> Vec<String> {
         two_names("ReplicationLagQuery", "SlaveLagQuery", both("ReplicationLagQuery", "SlaveLagQuery")),
         exclusive.iter().all(|name| file.flag(name)).then(|| {
             let [fail, delay] = exclusive;
-            format!("{fail} and {delay} exclude each other: a promotion cannot fail and wait for the same reason")
+            format!("{fail} and {delay} are mutually exclusive; enable only one")
         }),
         needs(
-            "FailMasterPromotionOnLagMinutes needs a ReplicationLagQuery, which tells the lag",
+            "FailMasterPromotionOnLagMinutes requires ReplicationLagQuery to measure the lag",
             number("FailMasterPromotionOnLagMinutes") > 0 && no_lag_query,
         ),
         two_names(postpone, postpone_slave, lag != 0 && slave_lag != 0 && lag != slave_lag),
@@ -37,7 +37,7 @@ pub(super) fn violations(file: &File) -> Vec<String> {
         needs("RaftDataDir must be defined when RaftEnabled is true", raft && file.text("RaftDataDir").is_none()),
         needs("RaftBind must be defined when RaftEnabled is true", raft && no_bind),
         file.text("HTTPAdvertise").and_then(advertised).map(|problem| format!("HTTPAdvertise {problem}")),
-        port.map(|port| format!("DefaultInstancePort {port} is no port")),
+        port.map(|port| format!("DefaultInstancePort {port} is not a port from 1 to 65535")),
     ]
     .into_iter()
     .flatten()
@@ -48,7 +48,7 @@ pub(super) fn violations(file: &File) -> Vec<String> {
 /// Returns the problem with an `HTTPAdvertise` URL, which must have the form `SCHEME://HOST:PORT` with no path.
 fn advertised(url: &str) -> Option<&'static str> {
     let Some((_, rest)) = url.split_once("://").filter(|(scheme, _)| !scheme.is_empty()) else {
-        return Some("has no scheme: http:// or https://");
+        return Some("must start with a scheme, such as http:// or https://");
     };
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let place = authority.rsplit_once('@').map_or(authority, |(_, place)| place);
@@ -56,7 +56,7 @@ fn advertised(url: &str) -> Option<&'static str> {
     match () {
         () if host.is_empty() => Some("has no host"),
         () if port.is_empty() => Some("has no port"),
-        () if path.starts_with('/') => Some("has a path, and must have none"),
+        () if path.starts_with('/') => Some("must not have a path"),
         () => None,
     }
 }

@@ -17,37 +17,39 @@ pub fn all() -> Vec<Group> {
 pub const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["RecoverMasterClusterFilters"],
-        "orchestrator replaces no dead primary by itself. Nor does Baton with failover.mode DetectOnly; where no mode is \
-         written down, it does",
+        "orchestrator does not fail over automatically by default; Baton does, unless failover.mode is DetectOnly",
     ),
     (
         &["RecoverIntermediateMasterClusterFilters"],
-        "the same for the replicas of a dead intermediate primary, and failover.intermediate",
+        "orchestrator does not relocate the replicas of a dead intermediate primary by default; Baton does, \
+         unless failover.intermediate is DetectOnly",
     ),
     (
         &["DelayMasterPromotionIfSQLThreadNotUpToDate", "FailMasterPromotionIfSQLThreadNotUpToDate"],
-        "orchestrator opens a new primary before it has applied all that it received; Baton waits until it has",
+        "orchestrator makes a new primary writable before it has applied its relay logs; Baton waits for them",
     ),
     (
         &["InstancePollSeconds"],
-        "orchestrator looks every 5 s; Baton every 500 ms, and notices a closed connection at once",
+        "orchestrator polls every 5s; Baton probes every 500ms, and detects a closed connection immediately",
     ),
     (
         &["HostnameResolveMethod", "MySQLHostnameResolveMethod"],
-        "orchestrator asks DNS and the servers for their names; Baton uses addresses as they are reported",
+        "orchestrator resolves host names through DNS and the servers; Baton uses addresses as they are reported",
     ),
     (
         &["MySQLTopologyUseMixedTLS", "MySQLTopologyUseMutualTLS"],
-        "orchestrator uses TLS where a server demands it; Baton where a server offers it, in replication, too",
+        "orchestrator uses TLS only if a server requires it; Baton uses TLS whenever a server offers it, also for \
+         replication",
     ),
-    (&["UseSuperReadOnly"], "orchestrator sets read_only alone; Baton super_read_only, too"),
+    (&["UseSuperReadOnly"], "orchestrator sets only read_only; Baton also sets super_read_only"),
     (
         &["UnseenInstanceForgetHours"],
-        "orchestrator forgets a server after 240 h; Baton one that it found itself after an hour in which nobody knew of it",
+        "orchestrator forgets a server after 240h; Baton drops an unreachable discovered server an hour after \
+         other servers stop reporting it",
     ),
     (
         &["RecoveryPeriodBlockSeconds", "RecoveryPeriodBlockMinutes"],
-        "both hold the next failover back for an hour; Baton lets it pass, three times at most, when the process of the new \
-         primary is gone",
+        "both have a 1h cooldown after a failover; Baton overrides it, at most three times, if the new primary's \
+         mysqld process is gone",
     ),
 ];

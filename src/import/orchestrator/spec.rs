@@ -44,18 +44,22 @@ pub(super) fn common(file: &File, secret: &str, options: &Options, report: &mut 
 }
 
 fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilder) {
-    report.value("MySQLTopologyUser", file.text("MySQLTopologyUser").unwrap_or("to be filled in"));
+    report.value("MySQLTopologyUser", file.text("MySQLTopologyUser").unwrap_or("not set; fill it in"));
     if options.secret.is_some() {
-        report.value("MySQLTopologyPassword", format!("as it is in {name}"));
+        report.value("MySQLTopologyPassword", format!("taken from the existing Secret {name}"));
     } else if super::password_is_variable(file) {
-        report.value("MySQLTopologyPassword", "to be filled in; orchestrator reads it from a variable");
-        report.next.push(format!("put the password into the Secret {name}"));
+        report.value(
+            "MySQLTopologyPassword",
+            "not set, because orchestrator reads it from an environment variable; fill it in",
+        );
+        report.next.push(format!("set the password in Secret {name}"));
     } else if options.passwords && file.text("MySQLTopologyPassword").is_some() {
-        report.value("MySQLTopologyPassword", "as in the file");
+        report.value("MySQLTopologyPassword", "copied from the file");
     } else {
-        report.value("MySQLTopologyPassword", "to be filled in, or written by --with-passwords");
+        report.value("MySQLTopologyPassword", "not copied; fill it in, or pass --with-passwords");
         report.next.push(format!(
-            "put the password into the Secret {name}, and give --secret {name} when you import again: else it is overwritten"
+            "set the password in Secret {name}; if you import again, pass --secret {name} so that the new manifests \
+             do not overwrite it"
         ));
     }
     report.ask_for_replication_account(name);
@@ -65,7 +69,7 @@ fn account(file: &File, name: &str, options: &Options, report: &mut ReportBuilde
 fn query(file: &File, name: &'static str, report: &mut ReportBuilder) -> Option<String> {
     let text = file.text(name)?;
     if text.chars().count() > QUERY_LEN_MAX {
-        report.note(name, format!("left out: it is longer than {QUERY_LEN_MAX} characters"));
+        report.note(name, format!("omitted: the query is longer than {QUERY_LEN_MAX} characters"));
         if EXCLUDING_QUERIES.contains(&name) {
             report.lose_safeguard(name);
         }
@@ -98,18 +102,20 @@ fn patterns(file: &File, settings: &[&'static str], empty: Option<&str>, report:
             let Some(pattern) = pattern.filter(|pattern| !kept.iter().any(|known| known == pattern)) else { continue };
             if pattern.contains(|c: char| c.is_whitespace() || c.is_control()) {
                 let shown = shortened(pattern);
-                report
-                    .note(setting, format!("{shown:?} has white space or a control character, which no host name has"));
+                report.note(
+                    setting,
+                    format!("{shown:?} contains white space or a control character, which no host name contains"),
+                );
             }
             let problem = if kept.len() >= ENTRIES_MAX {
-                Some(format!("there are {ENTRIES_MAX} rules at most"))
+                Some(format!("the field is limited to {ENTRIES_MAX} patterns"))
             } else if pattern.chars().count() > PATTERN_LEN_MAX {
-                Some(format!("it is longer than {PATTERN_LEN_MAX} characters"))
+                Some(format!("the pattern is longer than {PATTERN_LEN_MAX} characters"))
             } else {
-                compiler.compile(pattern).err().map(|error| format!("it {error}"))
+                compiler.compile(pattern).err().map(|error| format!("the pattern {error}"))
             };
             if let Some(problem) = problem {
-                report.note(setting, format!("left out {:?}: {problem}", shortened(pattern)));
+                report.note(setting, format!("omitted {:?}: {problem}", shortened(pattern)));
                 report.lose_safeguard(setting);
             } else {
                 kept.push(pattern.to_owned());
@@ -148,7 +154,7 @@ fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
         if ca.is_some() {
             report.note(
                 "MySQLTopologySSLCAFile",
-                "Preferred verifies nobody; when all servers have TLS, take VerifyIdentity",
+                "tls.mode Preferred does not verify certificates; once all servers have TLS, set VerifyIdentity",
             );
         }
         return Tls::default();
@@ -168,7 +174,8 @@ fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
     if ca.is_none() && !file.flag("MySQLTopologySSLSkipVerify") {
         report.note(
             "MySQLTopologyUseMutualTLS",
-            "servers were verified with the authorities of the machine, and are not now: name one in tls.caSecretName",
+            "orchestrator verified server certificates against the system CAs, but these manifests do not verify \
+             them; set tls.caSecretName and tls.mode VerifyIdentity",
         );
     }
     Tls { mode, ca_secret_name, client_secret_name }
@@ -208,7 +215,8 @@ fn cooldown_s(file: &File, report: &mut ReportBuilder) -> u64 {
         0 => minutes.unwrap_or(COOLDOWN_S / 60).saturating_mul(60),
         seconds => {
             if minutes.is_some_and(|minutes| minutes.saturating_mul(60) != seconds) {
-                let text = "it had no effect: RecoveryPeriodBlockSeconds wins, which is 3600 unless the file says 0";
+                let text = "orchestrator ignored this setting, because RecoveryPeriodBlockSeconds (default 3600) takes \
+                     precedence unless it is 0";
                 report.note("RecoveryPeriodBlockMinutes", text);
             }
             seconds

@@ -91,7 +91,7 @@ async fn audit_entries_use_orchestrators_type_names() {
         };
         // The global switch is in the operator's own namespace.
         let mark = if name.ends_with("global-recoveries") { "" } else { " (author unverified)" };
-        wanted.push(format!("{name} {response}asked for by {ANN}{mark}"));
+        wanted.push(format!("{name} {response}requested by {ANN}{mark}"));
     }
     wanted.reverse();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
@@ -108,7 +108,7 @@ async fn audit_entries_use_orchestrators_type_names() {
 
     assert_eq!(get_from(&backend, "/api/ack-all-recoveries?comment=seen").await.0, 200);
     let noted: Vec<_> = audit(&backend, "audit/instance/old/3306").await.iter().map(line).collect();
-    assert_eq!(noted[1], "ack-recovery old shop-7; seen; asked for by the orchestrator API (author unverified)");
+    assert_eq!(noted[1], "ack-recovery old shop-7; seen; requested by the orchestrator API (author unverified)");
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn refused_switchover_is_audited_with_requester_and_reason() {
     let backend = FakeBackend::shop();
     assert_eq!(get_from(&backend, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
     let response = audit(&backend, "audit/instance/p/3306").await;
-    let message = "to r3:3306; asked for by the orchestrator API; refused, nothing was touched: r3:3306 does not answer (author unverified)";
+    let message = "to r3:3306; requested by the orchestrator API; refused, nothing was touched: r3:3306 does not answer (author unverified)";
     assert_eq!(
         (response.len(), &response[0]["AuditType"], &response[0]["Message"]),
         (1, &json!("Switchover"), &json!(message))
@@ -141,7 +141,7 @@ async fn switchover_is_audited_once_with_its_requester() {
         *backend.3.lock().unwrap() = switchover(&spec, &json!({ "phase": "Succeeded", "record": "shop-7" }));
         let response = audit(&backend, "audit/instance/old/3306").await;
         let message = response[0]["Message"].as_str().unwrap();
-        let why = format!("new disk for {ANN}; asked for by {ANN}");
+        let why = format!("new disk for {ANN}; requested by {ANN}");
         let wanted = format!("Switchover of old:3306: {why}; old:3306 handed over to p:3306");
         assert!(
             response.len() == 1 && message.starts_with(&wanted) && message.ends_with(" (author unverified)"),

@@ -38,7 +38,7 @@ async fn read_calls_find_a_server_by_dns_alias() {
         assert_eq!(keys(&response(&backend, &format!("cluster/{hint}")).await).len(), 4, "{hint}");
     }
     for (path, why) in [
-        ("instance/readers.example/3306", "readers.example:3306 means several servers: r1:3306, r2:3306"),
+        ("instance/readers.example/3306", "readers.example:3306 matches several servers: r1:3306, r2:3306"),
         ("instance/writer.example/3307", "Cannot read instance: writer.example:3307"),
         ("instance/far.example/3306", "Cannot read instance: far.example:3306"),
         ("topology/far.example", "Unable to determine cluster name. clusterHint=far.example"),
@@ -57,9 +57,9 @@ async fn dns_name_of_several_clusters_is_ambiguous() {
     let found = response(&backend, "cluster/all.example").await;
     assert_eq!(
         found["Message"],
-        "all.example means several clusters: prod/shop, prod/crm; select one as NAMESPACE:NAME"
+        "all.example matches several clusters: prod/shop, prod/crm; select one as NAMESPACE:NAME"
     );
-    assert_eq!(keys(&response(&backend, "cluster/writer.example").await).len(), 4, "the shop alone");
+    assert_eq!(keys(&response(&backend, "cluster/writer.example").await).len(), 4, "the name must match only shop");
 }
 
 /// A DNS name could resolve to a different server a moment later.

@@ -67,7 +67,7 @@ async fn every_path_of_orchestrator_is_answered() {
         let kept = !["agent", "changelog", "metrics-raw"].iter().any(|word| path.contains(word));
         assert!(kept || response == json!([]), "{path}: {response}");
         assert_eq!(status == 200, !nothing, "{path}: {response}");
-        assert_eq!(message.contains("does nothing here: "), nothing, "{path}: {response}");
+        assert_eq!(message.contains("is not supported: "), nothing, "{path}: {response}");
     }
 }
 
@@ -122,14 +122,14 @@ async fn calls_with_unmet_preconditions_return_the_reason() {
         ("recover-lite/r1/3306/r2/3306", 500, "has no failure that a recovery would fix"),
         ("leader-check", 404, "Not leader"),
         ("leader-check/503", 503, "Not leader"),
-        ("end-maintenance/7", 500, "no maintenance has the number 7"),
+        ("end-maintenance/7", 500, "no maintenance has the ID 7"),
         ("take-master/r1/3306", 500, "graceful-master-takeover"),
-        ("move-up/r1/3306", 500, "p:3306 replicates from nobody"),
-        ("discover/far/3306", 500, "name it in spec.servers"),
-        ("forget/r1/3306", 500, "would be found again"),
-        ("forget-cluster/shop", 500, "delete the MysqlCluster prod/shop"),
+        ("move-up/r1/3306", 500, "p:3306 has no replication source"),
+        ("discover/far/3306", 500, "add far:3306 to spec.servers"),
+        ("forget/r1/3306", 500, "would be discovered again"),
+        ("forget-cluster/shop", 500, "delete MysqlCluster prod/shop"),
         ("reload-configuration?config=/etc/orchestrator.conf.json", 500, "baton import orchestrator"),
-        ("restart-replica-statements/r3/3306", 500, "r3:3306 does not answer"),
+        ("restart-replica-statements/r3/3306", 500, "r3:3306 is not responding"),
     ] {
         let (found, response) = get(&format!("/api/{path}")).await;
         assert!(found == status && response.to_string().contains(why), "{path}: {found} {response}");
@@ -238,5 +238,9 @@ async fn submit_masters_returns_the_primarys_consul_keys() {
     let mut unresolved = shop();
     Arc::make_mut(&mut unresolved.picture).snapshot.primary = Some(snapshot::addr("r3"));
     let wanted = ["=r3:3306", "/hostname=r3", "/port=3306"];
-    assert_eq!(pairs(unresolved).await, wanted.map(|part| format!("{key}{part}")), "its name has no address");
+    assert_eq!(
+        pairs(unresolved).await,
+        wanted.map(|part| format!("{key}{part}")),
+        "the primary's host name does not resolve"
+    );
 }

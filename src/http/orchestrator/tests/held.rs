@@ -63,7 +63,7 @@ async fn blocked_failover_names_the_recovery_in_cooldown() {
     }
     let recent = get_with(dead("p", Some("r1")), "/api/recently-active-cluster-recovery/shop").await.1;
     let recent: Vec<_> = recent.as_array().unwrap().iter().map(|one| one["UID"].as_str().unwrap().to_owned()).collect();
-    assert_eq!(recent, ["shop-relocation-1", "shop-7"], "each holds back the next of its kind");
+    assert_eq!(recent, ["shop-relocation-1", "shop-7"], "each kind of recovery has its own cooldown");
 }
 
 #[tokio::test]

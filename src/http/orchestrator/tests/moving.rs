@@ -41,7 +41,7 @@ async fn invalid_pattern_moves_no_replica() {
     let backend = FakeBackend::shop();
     for call in ["relocate-replicas/p/3306/r1/3306", "move-up-replicas/r1/3306", "repoint-replicas/p/3306"] {
         let (status, response) = get_from(&backend, &format!("/api/{call}?pattern=%28r")).await;
-        assert_eq!((status, &response["Message"]), (500, &json!("\"(r\" is no regular expression")), "{call}");
+        assert_eq!((status, &response["Message"]), (500, &json!("\"(r\" is not a valid regular expression")), "{call}");
     }
     assert_eq!(wanted(&backend), Vec::<String>::new());
 }

@@ -76,11 +76,15 @@ async fn name_of_unresponsive_cluster_never_selects_another_cluster() {
         cluster("shop", &mut snapshot::Cluster::default()),
     ]);
     for call in CHANGES.into_iter().chain(["master/HINT"]) {
-        let message = "no cluster that answers is called \"shop\": one is missing";
+        let message = "no responding cluster is named \"shop\": one is missing";
         assert_eq!(response(&backend, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
     }
     assert_eq!(backend.requests(), Vec::<String>::new());
-    assert_eq!(response(&backend, "force-master-failover/shop-eu").await["Code"], "OK", "others are in nobody's way");
+    assert_eq!(
+        response(&backend, "force-master-failover/shop-eu").await["Code"],
+        "OK",
+        "an unresponsive cluster must not block calls for other clusters"
+    );
 }
 
 #[tokio::test]
@@ -102,7 +106,7 @@ async fn write_calls_require_a_full_cluster_name() {
     let ambiguous = response(&backend, "force-master-failover/db-1/3306").await;
     assert!(ambiguous["Message"].as_str().unwrap().contains("=db-1:3306 "), "{ambiguous}");
     backend.0.lock().unwrap().push(chain("crm", &["web-db-1"]));
-    let several = "web-db-1 means several clusters: prod/shop-eu, prod/crm; select one as NAMESPACE:NAME";
+    let several = "web-db-1 matches several clusters: prod/shop-eu, prod/crm; select one as NAMESPACE:NAME";
     assert_eq!(response(&backend, "force-master-failover/web-db-1").await["Message"], several);
 }
 
@@ -116,7 +120,7 @@ async fn name_of_clusters_in_two_namespaces_is_refused_with_the_choices() {
     let shops = [("a", "a-db"), ("b", "b-db")].map(|(namespace, host)| in_namespace(namespace, chain("shop", &[host])));
     let backend = FakeBackend::new(shops.into());
     for call in CHANGES.into_iter().chain(["master/HINT"]) {
-        let message = "shop means several clusters: a/shop, b/shop; select one as NAMESPACE:NAME";
+        let message = "shop matches several clusters: a/shop, b/shop; select one as NAMESPACE:NAME";
         assert_eq!(response(&backend, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
     }
     assert_eq!(backend.requests(), Vec::<String>::new());
@@ -165,7 +169,7 @@ async fn host_without_port_prefers_port_3306() {
         assert!(request.contains(&format!("cluster_name: {cluster:?}")), "{host}: {request}");
     }
     backend.0.lock().unwrap().push(at("web", "db-2", 3308));
-    let several = "db-2 means several clusters: prod/garden, prod/web; select one as NAMESPACE:NAME";
+    let several = "db-2 matches several clusters: prod/garden, prod/web; select one as NAMESPACE:NAME";
     assert_eq!(response(&backend, "force-master-failover/db-2").await["Message"], several);
 }
 
@@ -186,7 +190,7 @@ async fn short_host_name_works_for_reads_but_not_for_writes() {
         let message = format!("Cannot read instance: {}", server.replace('/', ":"));
         assert_eq!(response(&backend, &format!("instance/{server}")).await["Message"], message);
     }
-    let several = "db-2:3306 means several servers: db-2.east.example:3306, db-2.west.example:3306";
+    let several = "db-2:3306 matches several servers: db-2.east.example:3306, db-2.west.example:3306";
     assert_eq!(response(&backend, "tags/db-2/3306").await["Message"], several);
     assert_eq!(response(&backend, "stop-replica/db-1/3306").await["Message"], "Cannot read instance: db-1:3306");
     assert_eq!(backend.requests(), Vec::<String>::new());
@@ -331,11 +335,15 @@ async fn audit_lists_operations_and_recoveries_with_their_requester() {
     let moved = json!({
         "AuditId": 1_853_115_649_228_800_u64, "AuditTimestamp": "2026-01-01 12:00:00", "AuditType": "Relocate",
         "AuditInstanceKey": { "Hostname": "r2", "Port": 3306 },
-        "Message": "to r1:3306; asked for by ann at 10.0.0.1; Failed; r1:3306 does not answer (author unverified)",
+        "Message": "to r1:3306; requested by ann at 10.0.0.1; Failed; r1:3306 does not answer (author unverified)",
     });
     assert_eq!((all.as_array().unwrap().len(), &all[0]), (2, &moved));
     assert_eq!((&all[1]["AuditType"], &all[1]["AuditInstanceKey"]["Hostname"]), (&json!("DeadMaster"), &json!("old")));
     assert_eq!(response(&backend, "audit/instance/r2/3306").await, json!([moved]));
-    assert_eq!(response(&backend, "audit/instance/old/3306").await, json!([all[1]]), "also of a server that is gone");
+    assert_eq!(
+        response(&backend, "audit/instance/old/3306").await,
+        json!([all[1]]),
+        "a removed server must keep its entries"
+    );
     assert_eq!(response(&backend, "audit/instance/r1/3306").await, json!([]));
 }

@@ -37,12 +37,12 @@ async fn downtime_can_be_begun_replaced_and_ended() {
         [&json!(true), &json!("ada"), &json!("new disk"), &json!("2026-01-02T05:04:05Z")]
     );
     let again = details(&backend, "begin-downtime/r1/3306/bob/still").await;
-    assert_eq!(again, key("r1"), "the last word counts");
+    assert_eq!(again, key("r1"), "a new downtime must replace the old one");
     assert_eq!(backend.0.lock().unwrap()[0].registered.downtimes.len(), 1);
     assert_eq!(details(&backend, "end-downtime/r1/3306").await, key("r1"));
     assert_eq!(details(&backend, "downtimed").await, json!([]));
     let wrong = details(&backend, "begin-downtime/r1/3306/ada/disk/soon").await;
-    assert!(wrong.as_str().unwrap().contains("no length of time"), "{wrong}");
+    assert!(wrong.as_str().unwrap().contains("invalid duration"), "{wrong}");
     assert_eq!(details(&backend, "begin-downtime/nobody/3306/ada/disk/1h").await, "Cannot read instance: nobody:3306");
 }
 
@@ -147,10 +147,10 @@ async fn a_pool_is_replaced_as_a_whole() {
     let members = details(&backend, "cluster-pool-instances/shop").await;
     assert_eq!(members, json!({ "reports": [key("p"), key("r1"), key("r3")] }));
     let usable = details(&backend, "heuristic-cluster-pool-instances/shop/reports").await;
-    assert_eq!(keys(&usable), ["r1:3306"], "p is no replica and r3 is dead");
+    assert_eq!(keys(&usable), ["r1:3306"], "p is not a replica and r3 is dead");
     assert_eq!(details(&backend, "heuristic-cluster-pool-lag/shop/").await, 0);
     let (_, response) = get_from(&backend, "/api/submit-pool-instances/reports?instances=r2,far").await;
-    assert!(response["Message"].as_str().unwrap().contains("without far:3306"), "{response}");
+    assert!(response["Message"].as_str().unwrap().contains("no cluster: far:3306"), "{response}");
     assert_eq!(details(&backend, "cluster-pool-instances/shop/reports").await, json!({ "reports": [key("r2")] }));
     details(&backend, "submit-pool-instances/reports?instances=").await;
     assert_eq!(details(&backend, "cluster-pool-instances/shop").await, json!({}));
@@ -162,7 +162,10 @@ async fn cluster_is_found_by_its_alias() {
     details(&backend, "set-cluster-alias/shop?alias=web").await;
     assert_eq!(details(&backend, "cluster-info/web").await["ClusterAlias"], "web");
     assert_eq!(details(&backend, "cluster-info/shop").await["ClusterAlias"], "web");
-    assert_eq!(details(&backend, "set-cluster-alias/shop?alias=garden").await, "the cluster prod/garden has that name");
+    assert_eq!(
+        details(&backend, "set-cluster-alias/shop?alias=garden").await,
+        "the alias is already a name of cluster prod/garden"
+    );
     details(&backend, "set-cluster-alias/web?alias=").await;
     assert_eq!(details(&backend, "cluster-info/shop").await["ClusterAlias"], "shop");
 }
@@ -190,7 +193,10 @@ async fn recoveries_are_acknowledged_with_a_comment() {
     let backend = FakeBackend::new(vec![shop()]);
     assert_eq!(details(&backend, "ack-all-recoveries?comment=all").await, "all");
     assert_eq!(details(&backend, "audit-recovery?unacknowledged=true").await, json!([]));
-    assert_eq!(details(&backend, "ack-recovery/7?comment=x").await, "there is no such recovery");
+    assert_eq!(
+        details(&backend, "ack-recovery/7?comment=x").await,
+        "recovery not found; use audit-recovery to list the IDs"
+    );
 }
 
 #[tokio::test]

@@ -92,7 +92,7 @@ pub(super) const GROUPS: &[Group] = &[
         &[("CandidateInstanceExpireMinutes", Number)],
     ),
     group(
-        Nothing("Baton creates only one record for each failure"),
+        Nothing("Baton creates only one MysqlFailover for each failure"),
         &[("FailureDetectionPeriodBlockMinutes", Number), ("ExpectFailureAnalysisConcensus", Flag)],
     ),
     group(

@@ -89,7 +89,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("see MysqlFailover records and Events; `spec.failover.keepRecords` sets how many records are kept"),
+        Place("see MysqlFailovers and Events; `spec.failover.keepRecords` sets how many MysqlFailovers are kept"),
         &[("AuditLogFile", Text), ("AuditToSyslog", Flag), ("AuditToBackendDB", Flag), ("AuditPurgeDays", Number)],
     ),
     group(
