@@ -225,3 +225,15 @@ pub(in crate::http) fn of_deed(target: &str, found: &Deed) -> Entry {
     };
     (Some(at.0), audit)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requester_is_not_repeated_after_a_current_or_legacy_reason() {
+        let note = |reason: &str| requester_note(Some(&"ann".to_owned()), Some(&reason.to_owned()));
+        assert_eq!((note("requested by ann"), note("asked for by ann")), (None, None));
+        assert_eq!(note("new disk").as_deref(), Some("requested by ann"));
+    }
+}
