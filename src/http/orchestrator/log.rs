@@ -211,7 +211,7 @@ fn of_operation(found: &MysqlOperation) -> Entry {
     (at, audit)
 }
 
-/// Builds the entry for a recorded change. `target` names the target, such as a cluster, if the change does not apply to
+/// Builds the entry for a recorded change. `target` names the scope, such as a cluster, if the change does not apply to
 /// a single server.
 pub(in crate::http) fn of_deed(target: &str, found: &Deed) -> Entry {
     let Deed { at, what, server, by, said: detail } = found;
