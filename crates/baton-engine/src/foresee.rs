@@ -17,6 +17,7 @@ use baton_core::{
     id::{Epoch, ServerAddr},
     policy::Policy,
     prognosis::{Called, Deed, Fate, Finding, Prognosis},
+    reason::Reason,
     recovery::Part,
     relocation,
     snapshot::Snapshot,
@@ -177,7 +178,7 @@ impl Scene<'_> {
     fn if_silent(&self) -> Option<String> {
         let now = &self.view.readiness;
         let message = &now.message;
-        (now.reason == "Blocked").then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
+        Reason::Blocked.is(now.reason).then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
     }
 
     /// Returns a note for each server where missing privileges may make a recovery step fail.
@@ -205,7 +206,7 @@ impl Scene<'_> {
                 hooks: self.hooks(Part::IntermediatePrimary, analysis),
                 ..told("Ready", format!("{stays}; the replicas of {} get another source", self.server))
             },
-            Some(_) if self.picture.policy.paused => told("Paused", "the cluster is paused".to_owned()),
+            Some(_) if self.picture.policy.paused => told(Reason::Paused.name(), "the cluster is paused".to_owned()),
             Some(_) => told("Busy", "there is something more urgent: its replicas wait".to_owned()),
             None => match outlook.reasons.get(self.server) {
                 Some(reason) => told("HeldBack", format!("{stays}; {reason}")),
@@ -215,7 +216,7 @@ impl Scene<'_> {
                     }
                     None => told("HeldBack", format!("{stays}; none of its replicas can follow another server")),
                 },
-                None => told("NothingToDo", stays),
+                None => told(Reason::NothingToDo.name(), stays),
             },
         }
     }

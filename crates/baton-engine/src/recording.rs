@@ -89,6 +89,23 @@ impl Recording {
         let known = (self.epoch, self.readers.as_ref());
         told(&decided(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
+
+    /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
+    /// analyses, reasons, verdicts and actions are compared. Explanations are not, because versions word them
+    /// differently.
+    #[must_use]
+    pub fn same_line(one: &str, other: &str) -> bool {
+        without_explanation(one) == without_explanation(other)
+    }
+}
+
+/// Prefixes of the lines that end with an explanation, each with the number of `": "`-separated parts before it.
+/// Recordings store these lines, so the prefixes are part of the format.
+const EXPLAINED: [(&str, usize); 3] = [("failover: ", 2), ("candidate ", 2), ("leaves ", 1)];
+
+fn without_explanation(line: &str) -> Vec<&str> {
+    let parts = EXPLAINED.iter().find(|(prefix, _)| line.starts_with(prefix)).map_or(usize::MAX, |(_, parts)| *parts);
+    line.split(": ").take(parts).collect()
 }
 
 /// Renders a decision as lines of text. Equal decisions give equal text.
@@ -150,6 +167,23 @@ mod tests {
         let mut other = dead;
         other.policy.maintenance.insert(addr("r1"));
         assert_ne!(other.play(), other.decided, "another decision is another text");
+    }
+
+    #[test]
+    fn comparison_ignores_only_the_wording() {
+        for (one, other, same) in [
+            ("failover: Ready: one text", "failover: Ready: another: text", true),
+            ("failover: Ready: text", "failover: Blocked: text", false),
+            ("candidate a:1: Chosen: one text", "candidate a:1: Chosen: another text", true),
+            ("candidate a:1: Chosen: text", "candidate a:1: Eligible: text", false),
+            ("candidate a:1: Chosen: text", "candidate a:2: Chosen: text", false),
+            ("leaves a:1: one text", "leaves a:1: another text", true),
+            ("leaves a:1: text", "leaves b:1: text", false),
+            ("does: Fence on a:1", "does: Fence on b:1", false),
+            ("does: Fence on a:1", "does: Repoint on a:1", false),
+        ] {
+            assert_eq!(Recording::same_line(one, other), same, "{one} | {other}");
+        }
     }
 
     #[test]

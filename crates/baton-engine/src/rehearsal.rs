@@ -9,7 +9,7 @@ use baton_core::{
     observation::{Failure, FailureKind, Observation, Receiver},
     policy::Policy,
     recovery::{
-        Cause,
+        Cause, blocked_reason,
         machine::{Effect, Event, Gate, Machine},
     },
     snapshot::Snapshot,
@@ -62,7 +62,7 @@ pub(super) fn promotes(
         due.extend(machine.step(gate(now), event));
     }
     let message = &machine.record().message;
-    Err(message.strip_prefix("blocked: ").unwrap_or(message).to_owned())
+    Err(blocked_reason(message).unwrap_or(message).to_owned())
 }
 
 /// Simulates an action, which succeeds on every responding server. Only stopping a receiver changes state, because a

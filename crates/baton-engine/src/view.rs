@@ -16,6 +16,7 @@ use baton_core::{
     policy::{Policy, PromotionRule},
     quarantine,
     readiness::Readiness,
+    reason::Reason,
     recovery::Recovery,
     rules::{Rule, holds},
     semi_sync,
@@ -204,7 +205,7 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
     let Some(addr) = primary else { return Answer::new(Some(false), "NoPrimary", "no primary is known") };
     match recovering.filter(|record| !record.phase.promoted()) {
         Some(record) if !record.message.is_empty() => {
-            return Answer::new(Some(false), "Blocked", record.message.clone());
+            return Answer::new(Some(false), Reason::Blocked.name(), record.message.clone());
         }
         Some(record) if record.cause.reopens() => {
             return Answer::new(Some(false), "ReadOnly", format!("{addr} is being made writable"));
@@ -220,7 +221,7 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
         (Some(_), _) => say(Some(false), "ReadOnly", "is read only"),
         // The server is alive and rejects only Baton's connection. Clients may still be able to write.
         (None, Some(Reach::Failing(failure))) if failure.kind.alive() => failing(None, addr, failure),
-        (None, _) => say(None, "Unreachable", "does not answer"),
+        (None, _) => say(None, Reason::Unreachable.name(), "does not answer"),
     }
 }
 
@@ -252,7 +253,9 @@ fn replicates(seen: &Observation) -> bool {
 fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
     let durability = primary.map(|addr| Durability::found(snapshot, addr)).unwrap_or_default();
     match (durability.wait_count, durability.lossless) {
-        (0, _) => Answer::new(Some(false), "Asynchronous", "an acknowledged write may be on the primary alone"),
+        (0, _) => {
+            Answer::new(Some(false), Reason::Asynchronous.name(), "an acknowledged write may be on the primary alone")
+        }
         (count, true) => Answer::new(
             Some(true),
             "SemiSync",
@@ -302,15 +305,15 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
 
 fn paused(policy: &Policy) -> Answer {
     if let Some(all) = &policy.all_paused {
-        return Answer::new(Some(true), "AllPaused", all);
+        return Answer::new(Some(true), Reason::AllPaused.name(), all);
     }
     let resting: Vec<_> = policy.maintenance.iter().map(ToString::to_string).collect();
     match (policy.paused, resting.is_empty()) {
-        (true, _) => Answer::new(Some(true), "Paused", "no automatic action: spec.paused is set"),
+        (true, _) => Answer::new(Some(true), Reason::Paused.name(), "no automatic action: spec.paused is set"),
         (false, true) => Answer::new(Some(false), "Running", "automatic actions are allowed"),
         (false, false) => {
             let message = format!("left alone, because they are under maintenance: {}", resting.join(", "));
-            Answer::new(Some(false), "Maintenance", message)
+            Answer::new(Some(false), Reason::Maintenance.name(), message)
         }
     }
 }

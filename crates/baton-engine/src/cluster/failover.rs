@@ -5,12 +5,12 @@ use std::sync::Arc;
 use super::{Cluster, history::past};
 use crate::{calm::GAP_MS, decide, ports::World, recover::Runner};
 use baton_core::{
-    analysis::{self, Analysis, Code},
+    analysis::{self, Analysis},
     hook,
     id::Epoch,
     readiness,
     recovery::{
-        Phase, Recovery,
+        Phase, Recovery, RecoveryKind,
         machine::{Event, Machine},
         record_name,
     },
@@ -116,14 +116,13 @@ impl<W: World> Cluster<W> {
     /// Pre-failover hooks may have taken a minute, and stalled commits may have resumed while the record was created.
     fn is_over(&self) -> bool {
         let policy = &self.desired.policy;
-        let own =
-            |record: &&Recovery| !record.cause.is_forced() && !record.cause.hands_over() && !record.cause.reopens();
+        let own = |record: &&Recovery| matches!(record.cause.kind(), RecoveryKind::Dead | RecoveryKind::Stalled);
         let Some(record) = self.runner.as_ref().map(Runner::record).filter(own) else { return false };
         if !record.hooks.iter().any(|run| hook::gates(&policy.hooks, run)) {
             // A stalled primary that has stopped responding has not recovered.
             let well = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
             let old = self.snapshot.servers.get(&record.old_primary);
-            return record.cause.analysis == Code::StalledPrimary.name() && old.is_some_and(well);
+            return record.cause.kind() == RecoveryKind::Stalled && old.is_some_and(well);
         }
         let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
         let lost = |it: &Analysis| it.calls_for_failover() && it.server == record.old_primary;
@@ -170,7 +169,7 @@ impl<W: World> Cluster<W> {
             }
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
-        } else if !record.cause.is_forced() && !record.cause.hands_over() {
+        } else if !record.cause.kind().is_requested() {
             self.rest_until = now.plus_ms(RETRY_MS);
         }
     }

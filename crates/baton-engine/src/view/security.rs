@@ -4,6 +4,7 @@ use baton_core::{
     discovery,
     id::ServerAddr,
     policy::{Policy, Verification},
+    reason::Reason,
     snapshot::Snapshot,
     status::Answer,
 };
@@ -35,9 +36,9 @@ pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> Answer {
         verification if !plaintext.is_empty() => {
             let advice =
                 if verification == Verification::CaNotUsed { CA_NOT_USED } else { "tls.mode Required forbids this" };
-            no("Plaintext", &format!("connections fell back to plaintext: {}; {advice}", list(&plaintext)))
+            no(Reason::Plaintext.name(), &format!("connections fell back to plaintext: {}; {advice}", list(&plaintext)))
         }
-        Verification::CaNotUsed => no("CaNotUsed", CA_NOT_USED),
+        Verification::CaNotUsed => no(Reason::CaNotUsed.name(), CA_NOT_USED),
         Verification::Unverified => no("NotVerified", "any certificate is accepted; tls.mode VerifyIdentity checks it"),
     }
 }
