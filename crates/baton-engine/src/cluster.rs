@@ -11,38 +11,43 @@ mod failover;
 mod gone;
 mod held;
 mod history;
+mod maintenance;
 mod members;
 mod operating;
+mod publish;
 mod relocation;
 mod servers;
+mod target_move;
 mod turn;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    pin::pin,
-    sync::Arc,
-};
+use std::{pin::pin, sync::Arc};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 
 pub use self::channels::{Inputs, Outputs};
-use self::{duties::Rest, gone::Gone, operating::Operations, relocation::Relocations, turn::Place};
+use self::{
+    duties::{Actions, Rest},
+    failover::RecoveryState,
+    history::Reads,
+    maintenance::{Stage, Write},
+    members::SemiSyncState,
+    operating::Operations,
+    relocation::Relocations,
+};
 use super::{
     calm::{GAP_MS, Rhythm, is_down, news},
-    decide::{self, Next},
+    decide::{self, Decision, Next},
     facts::{Desired, Facts, History, recorded_primary},
+    outlook::Outlook,
     picture::Picture,
     ports::{ActionError, JournalError, World},
-    recover::Runner,
     requests::Requests,
-    watching,
 };
 use baton_core::{
     id::{ClusterKey, Epoch, ServerAddr},
     membership::{Ledger, Membership},
     observation::{Look, Observation},
-    recovery::{Recovery, machine::Event},
-    repair::attempts::Attempts,
+    recovery::Recovery,
     request::Request,
     rules::{Rule, holds},
     snapshot::Snapshot,
@@ -60,6 +65,7 @@ enum Done {
     Duty(ServerAddr, Rest, Result<Box<Observation>, ActionError>),
     /// Result of persisting the set of semi-sync replicas.
     Members(Membership, Result<(), JournalError>),
+    /// Result of taking over or recreating the record of an unfinished recovery.
     Claim(Result<Box<Recovery>, JournalError>),
     /// Result of reading all records because none was known for this epoch. Includes the epoch's record if the list
     /// omitted it and it was fetched by name.
@@ -68,69 +74,50 @@ enum Done {
     Refused(Box<Request>, String, Result<(), JournalError>),
     /// Result of persisting the outcome of a switchover's checks.
     Checked(Box<Request>, Box<Result<Checked, JournalError>>),
-    Relocation(relocation::Written),
+    /// Result of a write to a relocation's record.
+    Relocation(Write, Result<(), JournalError>),
+    /// Result of taking over the record of an unfinished relocation.
+    RelocationClaim(Result<Box<Recovery>, JournalError>),
     /// Result of writing the progress of a `MysqlOperation` to its status.
-    Reported(Result<(), JournalError>),
+    Operation(Result<(), JournalError>),
 }
 
 /// The task that monitors and manages one cluster.
 pub struct Cluster<W> {
     key: ClusterKey,
+    /// Name of this process in records.
     executor: String,
     world: Arc<W>,
     inputs: Inputs,
     outputs: Outputs,
+
+    // The inputs of a decision.
     desired: Desired,
     history: History,
-    /// Time at which the records were last read.
-    read_at: Mono,
+    reads: Reads,
     requests: Requests,
-    /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
-    /// same conflict.
-    spoilt: Epoch,
-    /// Highest epoch for which all records were read because no watch had delivered that epoch's record.
-    asked: Epoch,
     snapshot: Snapshot,
-    /// Persisted semi-sync replicas that were neither in the spec nor discovered when they were read from the status.
-    /// They are assumed to have been in the spec earlier.
-    presumed: BTreeSet<ServerAddr>,
-    runner: Option<Runner<W>>,
+
+    // The leader's work in progress.
+    recovery: RecoveryState<W>,
     relocations: Relocations,
     operations: Operations,
-    repairs: Attempts,
+    actions: Actions,
+    semi_sync: SemiSyncState,
+    /// Running actions and API calls, except those of the recovery's runner.
     side: FuturesUnordered<BoxFuture<'static, Done>>,
-    busy: BTreeMap<ServerAddr, Mono>,
-    /// Time at which another process's recovery last ended. Probes that began earlier may show the state before that
-    /// recovery.
-    settled: Mono,
-    /// Earliest time at which an action may be repeated, by server and action name. Other actions are not delayed.
-    backoff: BTreeMap<(ServerAddr, &'static str), Mono>,
-    /// Number of actions running on servers outside a recovery.
-    duties: usize,
-    /// Servers that a running action is pointing to a source, and whether each may then send semi-sync ACKs.
-    joining: BTreeMap<ServerAddr, bool>,
-    /// Replica whose receiver is being reconnected.
-    reconnecting: Option<ServerAddr>,
-    admitted: Option<(ServerAddr, u32)>,
-    writing_members: bool,
-    members_not_before: Mono,
-    claiming: Option<Mono>,
-    /// Version of the record that is reserved for a Job, and the time at which this process first saw that version.
-    held: Option<(String, Mono)>,
-    /// State of an unfinished recovery whose record is missing from all reads.
-    gone: Gone,
-    not_before: Mono,
-    /// End of the backoff after a failed automatic failover. An unfinished recovery is still resumed during it.
-    rest_until: Mono,
+
     rhythm: Rhythm,
-    place: Place,
     /// Cached copy of the cluster state. All readers share it until the task next wakes up for another input.
     given: Option<Arc<Picture>>,
 }
 
 impl<W> std::fmt::Debug for Cluster<W> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster").field("key", &self.key).field("runner", &self.runner).finish_non_exhaustive()
+        f.debug_struct("Cluster")
+            .field("key", &self.key)
+            .field("runner", &self.recovery.runner())
+            .finish_non_exhaustive()
     }
 }
 
@@ -153,33 +140,16 @@ impl<W: World> Cluster<W> {
             outputs,
             desired,
             history,
-            read_at: now,
+            reads: Reads::new(now),
             requests,
-            spoilt: Epoch(0),
-            asked: Epoch(0),
             snapshot,
-            presumed: BTreeSet::new(),
-            runner: None,
+            recovery: RecoveryState::new(now),
             relocations: Relocations::default(),
             operations: Operations::default(),
-            repairs: Attempts::default(),
+            actions: Actions::default(),
+            semi_sync: SemiSyncState::default(),
             side: FuturesUnordered::new(),
-            busy: BTreeMap::new(),
-            settled: now,
-            backoff: BTreeMap::new(),
-            duties: 0,
-            joining: BTreeMap::new(),
-            reconnecting: None,
-            admitted: None,
-            writing_members: false,
-            members_not_before: now,
-            claiming: None,
-            held: None,
-            gone: Gone::default(),
-            not_before: now,
-            rest_until: now,
             rhythm: Rhythm::new(now),
-            place: Place::default(),
             given: None,
         };
         cluster.note_hold(now);
@@ -193,11 +163,11 @@ impl<W: World> Cluster<W> {
     /// Runs the task until its input channels are closed.
     pub async fn run(mut self) {
         let world = Arc::clone(&self.world);
-        let tick_ms = |own: &Self| own.rhythm.tick_ms(own.runner.is_some());
+        let tick_ms = |own: &Self| own.rhythm.tick_ms(own.recovery.is_running());
         let mut tick = pin!(world.sleep_ms(tick_ms(&self)));
         loop {
             let step = async {
-                match &mut self.runner {
+                match self.recovery.runner_mut() {
                     Some(runner) => runner.next().await,
                     None => std::future::pending().await,
                 }
@@ -250,8 +220,12 @@ impl<W: World> Cluster<W> {
 
     /// Checks whether all servers are down, and no recovery or request is waiting for them.
     fn is_idle_and_down(&self) -> bool {
-        let busy = self.runner.is_some() || self.history.unfinished.is_some();
-        !busy && is_down(&self.snapshot) && self.requests.first(self.snapshot.at).is_none()
+        !self.has_unfinished_recovery() && is_down(&self.snapshot) && self.requests.first(self.snapshot.at).is_none()
+    }
+
+    /// Checks whether a recovery is unfinished, whichever process executes it.
+    fn has_unfinished_recovery(&self) -> bool {
+        self.recovery.is_running() || self.history.unfinished.is_some()
     }
 
     /// Applies this probe result and any queued ones. Returns whether any of them shows a change.
@@ -270,7 +244,7 @@ impl<W: World> Cluster<W> {
         if let Ok(seen) = &mut look {
             self.snapshot.scope.apply(addr, seen);
         }
-        if let (Some(runner), Ok(seen)) = (&mut self.runner, &look)
+        if let (Some(runner), Ok(seen)) = (self.recovery.runner_mut(), &look)
             && runner.looked(addr, seen).is_err()
         {
             self.stop_recovery();
@@ -286,22 +260,33 @@ impl<W: World> Cluster<W> {
     /// are due.
     fn pass(&mut self, now: Mono) {
         self.adopt_servers();
-        if let Some(runner) = &mut self.runner {
-            if runner.feed(Event::Tick).is_err() {
-                self.stop_recovery();
-            } else if runner.finished() {
-                self.recovery_finished();
-            }
-        } else {
-            self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
-            self.snapshot.excuse_new_servers();
-        }
+        self.advance_recovery();
         self.snapshot.workload.enter(self.epoch(), now);
-        if self.runner.is_some() || self.history.unfinished.is_some() {
+        if self.has_unfinished_recovery() {
             self.snapshot.workload.interrupt(now);
         }
         self.rescope();
         self.end_turn(now);
+
+        let Decision { view, next, record, outlook, put_off, calm, lost } = self.evaluate(now);
+        let calm = (calm || self.is_idle_and_down()) && record.is_none() && self.operations.idle();
+        self.rhythm.passed(now, calm && self.side.is_empty() && !self.recovery.is_claiming());
+
+        let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
+        self.publish_schedule(until.is_some());
+        self.outputs.view.send_if_modified(|old| replace(old, Some(view)));
+
+        if let Some(runner) = self.recovery.runner_mut().filter(|_| lost) {
+            runner.lose_primary();
+        }
+        match until {
+            None => self.stand_by(),
+            Some(_) if self.recovery.is_running() => self.refuse_others(now),
+            Some(until) => self.lead(now, until, next, outlook, put_off, record),
+        }
+    }
+
+    fn evaluate(&self, now: Mono) -> Decision {
         let relocations = self.relocations.known(&self.history.relocations, now);
         let readers = self.outputs.view.borrow().as_ref().and_then(|view| view.readers.clone());
         let facts = Facts {
@@ -310,56 +295,65 @@ impl<W: World> Cluster<W> {
             request: self.to_answer(now),
             epoch: self.epoch(),
             opening: self.operations.opening(now).is_some_and(|asked| self.snapshot.primary.as_ref() == Some(asked)),
-            recovering: self.runner.as_ref().map(|runner| runner.record()),
+            recovering: self.recovery.runner().map(|runner| runner.record()),
             relocations: &relocations,
             readers: readers.as_ref(),
         };
-        let mut decision = decide::decide(&self.snapshot, &facts);
-        let calm = (decision.calm || self.is_idle_and_down()) && decision.record.is_none() && self.operations.idle();
-        self.rhythm.passed(now, calm && self.side.is_empty() && self.claiming.is_none());
-        let mut watching = watching::watching(&self.snapshot, &self.desired.policy, self.runner.is_some());
-        let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
-        // Only the leader writes to Baton's tables. It does not do so during an unfinished recovery, whose executor
-        // decides which server is writable.
-        if until.is_none() || self.history.unfinished.is_some() {
-            (watching.canary, watching.prepared, watching.reigned) = (None, None, None);
-        }
-        watching.closes = self.snapshot.primary.clone().filter(|_| until.is_some() && self.requests.hands_over());
-        self.outputs.watching.send_if_modified(|old| replace(old, watching));
-        self.outputs.view.send_if_modified(|old| replace(old, Some(decision.view)));
-        if let Some(runner) = self.runner.as_mut().filter(|_| decision.lost) {
-            runner.lose_primary();
-        }
-        match (until, &self.runner) {
-            (Some(until), None) => {
-                decision.outlook.free &= !self.operations.moving();
-                let (repairs, free) = (std::mem::take(&mut decision.outlook.repairs), decision.outlook.free);
-                // `Next::Duties` includes the case that a failover is due but blocked. Operations may run then, too.
-                let open = matches!(decision.next, Next::Duties(_)) && self.history.unfinished.is_none();
-                self.relocate(now, until, decision.outlook);
-                self.act(now, until, decision.next);
-                if let Some(checked) = decision.put_off {
-                    self.put_off(now, *checked);
-                }
-                self.repair(now, until, free, repairs);
-                self.note_members(now, decision.record);
-                self.operate(now, until, open);
-            }
-            (Some(_), Some(_)) => self.refuse_others(now),
-            // Not the leader. The next leader resumes this work and may change the persisted semi-sync replicas.
-            (None, _) => {
-                self.relocations.now = None;
-                self.operations.leave();
-                self.snapshot.ledger.written = None;
-            }
-        }
+        decide::decide(&self.snapshot, &facts)
     }
 
+    /// Starts the leader's work for one pass, while it runs no recovery. Leadership is guaranteed up to `until`.
+    ///
+    /// The order matters for safety. Each server runs one action at a time, so an earlier step takes a server from the
+    /// later ones. Steps 1, 4 and 6 change no server in a pass in which step 2 starts or resumes a recovery, because
+    /// `outlook.free` and `may_operate` are false then.
+    fn lead(
+        &mut self,
+        now: Mono,
+        until: Mono,
+        next: Next,
+        mut outlook: Outlook,
+        postponed: Option<Box<Checked>>,
+        members: Option<Membership>,
+    ) {
+        // Relocations and repairs must not change the topology while a switchover's target is being moved.
+        outlook.free &= !self.operations.target_moves.is_running();
+        // `Next::Duties` includes the case that a failover is due but blocked. Operations may run then, too.
+        let may_operate = matches!(next, Next::Duties(_)) && self.history.unfinished.is_none();
+
+        // 1. Relocation. Replicas of a failed intermediate primary receive nothing until they are moved, so
+        //    housekeeping must not occupy them first.
+        self.relocate(now, until, &outlook);
+        // 2. A recovery or the answer to a request, and otherwise housekeeping. Fencing an old primary must not wait
+        //    for a repair or an operation on the same server.
+        self.act(now, until, next);
+        // 3. A switchover that cannot start yet moves to the end of the queue, so that step 6 sees the next request.
+        if let Some(checked) = postponed {
+            self.put_off(now, *checked);
+        }
+        // 4. Repairs, the least urgent automatic actions, get the servers that are still free.
+        self.repair(now, until, outlook.free, outlook.repairs);
+        // 5. Semi-sync membership. The set was planned before steps 1 to 4. Writing it after them keeps every replica
+        //    on which they have started to enable semi-sync.
+        self.note_members(now, members);
+        // 6. Operations that users request come last, so that they never delay an automatic action of this pass.
+        self.operate(now, until, may_operate);
+    }
+
+    /// Drops the work that only the leader does. The next leader resumes it, and may change the persisted semi-sync
+    /// replicas.
+    fn stand_by(&mut self) {
+        self.relocations.driver.stage = Stage::Idle;
+        self.operations.leave();
+        self.snapshot.ledger.written = None;
+    }
+
+    /// Answers a request, starts or resumes a recovery, or starts housekeeping actions.
     fn act(&mut self, now: Mono, until: Mono, next: Next) {
         match next {
-            _ if self.claiming.is_some() => {}
+            _ if self.recovery.is_claiming() => {}
             Next::Answer(answer) => self.answer(now, answer),
-            _ if now < self.not_before => {}
+            _ if now < self.recovery.not_before => {}
             Next::Resume(record) => self.resume(now, record),
             // Making a read-only primary writable has its own cooldown. It is a different remedy, so the backoff after
             // a failed failover does not apply.
@@ -368,12 +362,12 @@ impl<W: World> Cluster<W> {
             // The old primary may return at any moment, so protective actions run even during the backoff. A replica
             // must be detached before it receives errant transactions, and the old primary must be fenced before it
             // accepts writes.
-            Next::Duties(mut duties) if now < self.rest_until => {
+            Next::Duties(mut duties) if now < self.recovery.rest_until => {
                 let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
                 duties.retain(|duty| protects(&duty.action) || duties::moves_workload(&duty.action));
                 self.begin_duties(now, until, duties);
             }
-            _ if now < self.rest_until => {}
+            _ if now < self.recovery.rest_until => {}
             Next::Failover(analysis) => self.begin_in_turn(now, &analysis),
             Next::Duties(duties) => self.begin_duties(now, until, duties),
         }
@@ -384,17 +378,13 @@ impl<W: World> Cluster<W> {
         match done {
             Done::Members(to, result) => self.members_written(to, result),
             Done::Duty(addr, rest, result) => self.duty_done(now, &addr, rest, result),
-            Done::Claim(Ok(record)) => self.claimed(*record),
-            Done::Claim(Err(error)) => {
-                self.claiming = None;
-                self.not_before = now.plus_ms(GAP_MS);
-                tracing::warn!(cluster = %self.key, "cannot continue the recovery: {error}");
-            }
+            Done::Claim(result) => self.claim_finished(now, result),
             Done::Read(epoch, result) => self.has_read(now, epoch, result),
             Done::Refused(request, reason, result) => self.refused(&request, &reason, result),
             Done::Checked(request, result) => self.checked(&request, *result),
-            Done::Relocation(written) => self.relocation_written(written),
-            Done::Reported(result) => self.reported(now, result),
+            Done::Relocation(write, result) => self.relocation_persisted(now, write, result),
+            Done::RelocationClaim(result) => self.relocation_claimed(now, result),
+            Done::Operation(result) => self.operation_persisted(now, result),
         }
     }
 }

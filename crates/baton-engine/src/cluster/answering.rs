@@ -1,15 +1,11 @@
-//! Handling of user requests for a forced failover or a switchover, and of requests for the cached cluster state.
+//! Handling of user requests for a forced failover or a switchover.
 
 use std::sync::Arc;
 
 use futures::FutureExt;
 
 use super::{Cluster, Done};
-use crate::{
-    facts::History,
-    picture::{Ask, Picture},
-    ports::{JournalError, World},
-};
+use crate::ports::{JournalError, World};
 use baton_core::{
     id::ServerAddr,
     recovery::{Cause, FORCED, SWITCHOVER, Switchover, machine::Machine, record_name},
@@ -18,54 +14,11 @@ use baton_core::{
     time::Mono,
 };
 
-/// Minimum time between two publications of unchanged cluster state, in milliseconds. It is slightly shorter than the
-/// one second between the reconcile passes of a healthy cluster.
-const PUBLISHED_MS: u64 = 900;
-/// Minimum time between two publications during a recovery, in milliseconds. Copying the state delays the recovery's
-/// steps.
-const RECOVERING_MS: u64 = 100;
-
 impl<W: World> Cluster<W> {
-    /// Replies with a copy of the cluster state. Copying is expensive, so concurrent readers share one copy.
-    pub(super) fn show(&mut self, ask: Ask) {
-        // The reader may have stopped waiting.
-        let _unread = ask.send(self.shared());
-    }
-
-    /// Publishes the cluster state, so that a listing of all clusters does not have to wait for every cluster's task.
-    pub(super) fn publish(&mut self, news: bool) {
-        let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
-            age_ms if self.runner.is_some() => age_ms >= RECOVERING_MS,
-            age_ms => news || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
-        };
-        if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
-            let picture = self.shared();
-            self.outputs.picture.send_replace(Some(picture));
-        }
-    }
-
-    fn shared(&mut self) -> Arc<Picture> {
-        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
-        Arc::clone(self.given.insert(picture))
-    }
-
-    fn picture(&self) -> Picture {
-        let view = self.outputs.view.borrow().clone();
-        let known = &self.history;
-        let history = History {
-            past: known.past.clone(),
-            unfinished: known.unfinished.clone(),
-            last: known.last.clone(),
-            relocations: self.relocations.known(&known.relocations, self.world.now()),
-            ..History::default()
-        };
-        Picture::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
-    }
-
     /// Returns the next request to answer, and its age in milliseconds. A switchover is withheld while a server is
     /// being moved for a switchover, or while an operation is partly done.
     pub(super) fn to_answer(&self, now: Mono) -> Option<(&Request, u64)> {
-        let busy = || self.operations.moving() || self.operations.half_done().is_some();
+        let busy = || self.operations.target_moves.is_running() || self.operations.half_done().is_some();
         self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
@@ -206,7 +159,7 @@ impl<W: World> Cluster<W> {
             // The primary was replaced while a hook was running. The request was not meant for the new primary.
             return self.refuse_taken(request.clone(), format!("{from} is not the primary any more"));
         }
-        let busy = self.runner.is_some() || self.claiming.is_some() || self.history.unfinished.is_some();
+        let busy = !self.recovery.is_idle() || self.history.unfinished.is_some();
         let half_done = self.operations.half_done().is_some();
         // Check again. The cluster may have changed while the checks were persisted, for example by another switchover.
         let now_found = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
@@ -239,7 +192,7 @@ impl<W: World> Cluster<W> {
     pub(super) fn refuse_others(&mut self, now: Mono) {
         // A finished record is visible before its finalizers are removed. A request that arrives in between waits and
         // is not refused.
-        let running = self.runner.as_ref().filter(|runner| !runner.record().phase.finished());
+        let running = self.recovery.runner().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
         let under_way = ours.or_else(|| self.with_a_job());
         let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
@@ -262,7 +215,7 @@ impl<W: World> Cluster<W> {
         if there {
             return "";
         }
-        let Some(runner) = self.runner.as_mut() else { return "; delete its Job, then ask again" };
+        let Some(runner) = self.recovery.runner_mut() else { return "; delete its Job, then ask again" };
         match runner.give_up_on(&gone, &self.snapshot, &self.desired.policy) {
             true => "; it goes on without the servers that are gone",
             false => "",

@@ -1,6 +1,7 @@
-//! Execution of housekeeping actions. Each server runs one action at a time, followed by a backoff.
+//! Execution of actions outside a recovery: housekeeping, replica repairs and the actions of maintenance tasks. Each
+//! server runs one action at a time, followed by a backoff.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::FutureExt;
 
@@ -9,6 +10,7 @@ use crate::ports::{ActionError, World};
 use baton_core::{
     id::ServerAddr,
     observation::Observation,
+    repair::attempts::Attempts,
     step::{Action, Duty},
     time::Mono,
 };
@@ -37,6 +39,24 @@ const COMMIT_MS: u64 = 2000;
 const WORKLOAD_MS: u64 = 5000;
 /// Maximum total by which this process raises `max_connections` on one primary.
 const ADMITTED_MAX: u32 = 60;
+
+/// State of the actions that run outside a recovery.
+#[derive(Debug, Default)]
+pub(super) struct Actions {
+    /// Number of running actions.
+    pub(super) running: usize,
+    /// Time until which a server gets no further action, because one is running or its backoff has not ended.
+    busy: BTreeMap<ServerAddr, Mono>,
+    /// Earliest time at which an action may be repeated, by server and action name. Other actions are not delayed.
+    backoff: BTreeMap<(ServerAddr, &'static str), Mono>,
+    /// Servers that a running action is pointing to a source, and whether each may then send semi-sync ACKs.
+    pub(super) joining: BTreeMap<ServerAddr, bool>,
+    /// Replica whose receiver is being reconnected.
+    reconnecting: Option<ServerAddr>,
+    /// The last primary whose `max_connections` this process raised, and the total increase.
+    admitted: Option<(ServerAddr, u32)>,
+    repairs: Attempts,
+}
 
 /// Backoffs that apply to a server after a housekeeping action, in milliseconds.
 #[derive(Debug, Clone, Copy)]
@@ -92,11 +112,24 @@ fn acknowledges(action: &Action) -> bool {
 impl<W: World> Cluster<W> {
     /// Starts the actions that can start now. The next reconcile pass plans the others again.
     pub(super) fn begin_duties(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
-        self.backoff.retain(|_, until| *until > now);
+        self.actions.backoff.retain(|_, until| *until > now);
         for duty in duties {
-            let backs_off = self.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
-            let waits = backs_off || reconnects(&duty.action) && self.reconnecting.is_some();
+            let backs_off = self.actions.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
+            let waits = backs_off || reconnects(&duty.action) && self.actions.reconnecting.is_some();
             if self.free_at(&duty.server, now) && !waits && self.admits(&duty) {
+                self.start(now, until, duty);
+            }
+        }
+    }
+
+    /// Starts the replica repairs that the spec enables. Repairs have the lowest priority: `free` is true if nothing
+    /// more urgent is going on.
+    pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<Duty>) {
+        for duty in self.actions.repairs.allowed(now, due) {
+            if free && self.free_at(&duty.server, now) {
+                if self.actions.repairs.tried(now, &duty.server) {
+                    tracing::warn!(cluster = %self.key, server = %duty.server, "{}: the last attempt at its repair for now", duty.server);
+                }
                 self.start(now, until, duty);
             }
         }
@@ -106,36 +139,36 @@ impl<W: World> Cluster<W> {
     /// `ADMITTED_MAX`. Returns true for any other action.
     fn admits(&mut self, duty: &Duty) -> bool {
         let Action::AllowConnections { more } = duty.action else { return true };
-        let before = self.admitted.take().filter(|(server, _)| *server == duty.server);
+        let before = self.actions.admitted.take().filter(|(server, _)| *server == duty.server);
         let before = before.map_or(0, |(_, before)| before);
         let all = before.saturating_add(more);
         let few = all <= ADMITTED_MAX;
-        self.admitted = Some((duty.server.clone(), if few { all } else { before }));
+        self.actions.admitted = Some((duty.server.clone(), if few { all } else { before }));
         few
     }
 
     /// Checks whether a server has no running action or backoff, and was probed after another process's recovery last
     /// ended.
     pub(super) fn free_at(&self, server: &ServerAddr, now: Mono) -> bool {
-        let fresh = self.snapshot.last(server).is_none_or(|seen| seen.began() >= self.settled);
-        fresh && self.busy.get(server).is_none_or(|until| *until <= now)
+        let fresh = self.snapshot.last(server).is_none_or(|seen| seen.began() >= self.reads.settled);
+        fresh && self.actions.busy.get(server).is_none_or(|until| *until <= now)
     }
 
     /// Starts one action on a server in the background. Leadership is guaranteed up to the time `until`.
     pub(super) fn start(&mut self, now: Mono, until: Mono, duty: Duty) {
         let Duty { server, action, reason } = duty;
         if reconnects(&action) {
-            self.reconnecting = Some(server.clone());
+            self.actions.reconnecting = Some(server.clone());
         }
         if let Action::Repoint { semi_sync, .. } = &action {
             // If the action disables semi-sync, it does so before the replica connects, so the replica sends no ACK.
-            self.joining.insert(server.clone(), *semi_sync != Some(false));
+            self.actions.joining.insert(server.clone(), *semi_sync != Some(false));
         }
         if acknowledges(&action) {
             self.snapshot.ledger.begins(&server);
         }
         let rest = Rest::after(&action);
-        self.busy.insert(server.clone(), now.plus_ms(DUTY_MS.saturating_add(DUTY_RETRY_MS)));
+        self.actions.busy.insert(server.clone(), now.plus_ms(DUTY_MS.saturating_add(DUTY_RETRY_MS)));
         tracing::info!(cluster = %self.key, server = %server, "{server}: {}: {reason}", action.name());
         let world = Arc::clone(&self.world);
         // The action must end before the next leader can start acting.
@@ -146,7 +179,7 @@ impl<W: World> Cluster<W> {
             let result = world.act(&server, action, budget_ms.saturating_sub(late_ms)).await;
             Done::Duty(server, rest, result)
         };
-        self.duties = self.duties.saturating_add(1);
+        self.actions.running = self.actions.running.saturating_add(1);
         self.side.push(act.boxed());
     }
 
@@ -157,30 +190,24 @@ impl<W: World> Cluster<W> {
         rest: Rest,
         result: Result<Box<Observation>, ActionError>,
     ) {
-        self.duties = self.duties.saturating_sub(1);
-        self.joining.remove(addr);
+        self.actions.running = self.actions.running.saturating_sub(1);
+        self.actions.joining.remove(addr);
         self.snapshot.ledger.has_begun(addr, now);
-        if let Some(runner) = &mut self.runner {
-            runner.bar_leaving(self.duties > 0);
+        if let Some(runner) = self.recovery.runner_mut() {
+            runner.bar_leaving(self.actions.running > 0);
         }
-        if self.reconnecting.as_ref() == Some(addr) {
-            self.reconnecting = None;
+        if self.actions.reconnecting.as_ref() == Some(addr) {
+            self.actions.reconnecting = None;
         }
         let backoff_ms = if result.is_ok() { rest.backoff_ms.0 } else { rest.backoff_ms.1 };
-        self.backoff.insert((addr.clone(), rest.action), now.plus_ms(backoff_ms));
+        self.actions.backoff.insert((addr.clone(), rest.action), now.plus_ms(backoff_ms));
+        let busy_ms = if result.is_ok() { rest.done_ms } else { rest.failed_ms };
+        self.actions.busy.insert(addr.clone(), now.plus_ms(busy_ms));
+        self.relocations.driver.action_finished(now, addr, result.as_ref().err());
+        self.operations.action_finished(now, addr, result.as_ref().err());
         match result {
-            Ok(seen) => {
-                self.busy.insert(addr.clone(), now.plus_ms(rest.done_ms));
-                self.relocations.acted(now, addr, None);
-                self.operations.acted(now, addr, None);
-                self.fold_look(addr, Ok(seen));
-            }
-            Err(error) => {
-                self.busy.insert(addr.clone(), now.plus_ms(rest.failed_ms));
-                self.relocations.acted(now, addr, Some(&error));
-                self.operations.acted(now, addr, Some(&error));
-                tracing::warn!(cluster = %self.key, server = %addr, "housekeeping failed: {error}");
-            }
+            Ok(seen) => self.fold_look(addr, Ok(seen)),
+            Err(error) => tracing::warn!(cluster = %self.key, server = %addr, "housekeeping failed: {error}"),
         }
     }
 }

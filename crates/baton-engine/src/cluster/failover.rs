@@ -2,8 +2,13 @@
 
 use std::sync::Arc;
 
-use super::{Cluster, history::past};
-use crate::{calm::GAP_MS, decide, ports::World, recover::Runner};
+use super::{Cluster, gone::Gone, history::past, turn::Place};
+use crate::{
+    calm::GAP_MS,
+    decide,
+    ports::{JournalError, World},
+    recover::Runner,
+};
 use baton_core::{
     analysis::{self, Analysis},
     hook,
@@ -25,6 +30,84 @@ const RETRY_MS: u64 = 30_000;
 /// Backoff after the API server forbade creating the record, in milliseconds. It is short because an API server that
 /// has just started may not have loaded its RBAC rules yet.
 const FORBIDDEN_MS: u64 = 5000;
+
+/// State of the recoveries that change the primary: failovers, switchovers and reopenings.
+pub(super) struct RecoveryState<W> {
+    execution: Execution<W>,
+    /// Earliest time at which a recovery or housekeeping may start after a failed API call or a loss of leadership.
+    pub(super) not_before: Mono,
+    /// End of the backoff after a failed automatic failover. An unfinished recovery is still resumed during it.
+    pub(super) rest_until: Mono,
+    /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
+    /// same conflict.
+    spoilt: Epoch,
+    pub(super) place: Place,
+    pub(super) gone: Gone,
+}
+
+/// This process's part in a recovery.
+enum Execution<W> {
+    Idle,
+    /// A read, takeover or recreation of a record began at the given time. No recovery starts meanwhile.
+    Claiming(Mono),
+    Running(Box<Runner<W>>),
+}
+
+impl<W> RecoveryState<W> {
+    pub(super) fn new(now: Mono) -> Self {
+        Self {
+            execution: Execution::Idle,
+            not_before: now,
+            rest_until: now,
+            spoilt: Epoch(0),
+            place: Place::default(),
+            gone: Gone::default(),
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        matches!(self.execution, Execution::Idle)
+    }
+
+    pub(super) fn is_claiming(&self) -> bool {
+        matches!(self.execution, Execution::Claiming(_))
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.runner().is_some()
+    }
+
+    pub(super) fn runner(&self) -> Option<&Runner<W>> {
+        if let Execution::Running(runner) = &self.execution { Some(runner) } else { None }
+    }
+
+    pub(super) fn runner_mut(&mut self) -> Option<&mut Runner<W>> {
+        if let Execution::Running(runner) = &mut self.execution { Some(runner) } else { None }
+    }
+
+    /// Notes that a record is being read, taken over or recreated. No recovery may be running.
+    pub(super) fn begin_claim(&mut self, now: Mono) {
+        debug_assert!(!self.is_running(), "a record is claimed while a recovery is running");
+        self.execution = Execution::Claiming(now);
+    }
+
+    /// Ends the claim, if there is one, and returns the time at which it began.
+    pub(super) fn end_claim(&mut self) -> Option<Mono> {
+        let Execution::Claiming(since) = self.execution else { return None };
+        self.execution = Execution::Idle;
+        Some(since)
+    }
+
+    fn take_runner(&mut self) -> Option<Box<Runner<W>>> {
+        match std::mem::replace(&mut self.execution, Execution::Idle) {
+            Execution::Running(runner) => Some(runner),
+            other => {
+                self.execution = other;
+                None
+            }
+        }
+    }
+}
 
 impl<W: World> Cluster<W> {
     pub(super) fn begin(&mut self, now: Mono, analysis: &Analysis) {
@@ -48,20 +131,20 @@ impl<W: World> Cluster<W> {
     /// Returns the epoch for the next recovery. It is higher than every known epoch, and than every epoch that this
     /// process found taken.
     pub(super) fn next_epoch(&self) -> Epoch {
-        self.epoch().max(self.spoilt).next()
+        self.epoch().max(self.recovery.spoilt).next()
     }
 
     pub(super) fn launch(&mut self, mut machine: Machine) {
-        machine.bar_leaving(self.duties > 0);
-        machine.count_joining(&self.joining, &self.snapshot);
+        machine.bar_leaving(self.actions.running > 0);
+        machine.count_joining(&self.actions.joining, &self.snapshot);
         machine.note_stall(&self.snapshot);
         if let Some(last) = self.history.last.as_ref().filter(|last| last.epoch < machine.record().epoch) {
             machine.carry_pending(last, &self.snapshot);
         }
-        self.gone.left = None;
+        self.recovery.gone.left = None;
         let record = machine.record().clone();
         match Runner::start(Arc::clone(&self.world), machine) {
-            Ok(runner) => self.runner = Some(runner),
+            Ok(runner) => self.recovery.execution = Execution::Running(Box::new(runner)),
             Err(error) => {
                 tracing::warn!(cluster = %self.key, "recovery not started: {error}");
                 self.requests.ended(&record, self.world.now());
@@ -69,10 +152,21 @@ impl<W: World> Cluster<W> {
         }
     }
 
+    /// Handles the result of taking over or recreating the record of an unfinished recovery.
+    pub(super) fn claim_finished(&mut self, now: Mono, result: Result<Box<Recovery>, JournalError>) {
+        let since = self.recovery.end_claim().unwrap_or(now);
+        match result {
+            Ok(record) => self.claimed(since, *record),
+            Err(error) => {
+                self.recovery.not_before = now.plus_ms(GAP_MS);
+                tracing::warn!(cluster = %self.key, "cannot continue the recovery: {error}");
+            }
+        }
+    }
+
     /// Resumes a recovery whose record this process has taken over. If the record turns out to be finished, only
-    /// applies its outcome.
-    pub(super) fn claimed(&mut self, record: Recovery) {
-        let since = self.claiming.take().unwrap_or_else(|| self.world.now());
+    /// applies its outcome. `since` is the time at which the takeover began.
+    pub(super) fn claimed(&mut self, since: Mono, record: Recovery) {
         if record.phase.finished() {
             self.none_under_way();
             // A watch that replays old versions can make a long-finished record appear unfinished. Its outcome must not
@@ -91,6 +185,19 @@ impl<W: World> Cluster<W> {
         self.launch(machine);
     }
 
+    /// Advances the running recovery. Without one, the primary follows the replication topology.
+    pub(super) fn advance_recovery(&mut self) {
+        let Some(runner) = self.recovery.runner_mut() else {
+            self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
+            return self.snapshot.excuse_new_servers();
+        };
+        if runner.feed(Event::Tick).is_err() {
+            self.stop_recovery();
+        } else if runner.finished() {
+            self.recovery_finished();
+        }
+    }
+
     pub(super) fn recovery_event(&mut self, mut event: Event) {
         if let Event::Acted(addr, Ok(seen)) = &mut event {
             self.snapshot.scope.apply(addr, seen);
@@ -107,7 +214,7 @@ impl<W: World> Cluster<W> {
             }
             event => event,
         };
-        if self.runner.as_mut().is_some_and(|runner| runner.feed(event).is_err()) {
+        if self.recovery.runner_mut().is_some_and(|runner| runner.feed(event).is_err()) {
             self.stop_recovery();
         }
     }
@@ -117,7 +224,7 @@ impl<W: World> Cluster<W> {
     fn is_over(&self) -> bool {
         let policy = &self.desired.policy;
         let own = |record: &&Recovery| matches!(record.cause.kind(), RecoveryKind::Dead | RecoveryKind::Stalled);
-        let Some(record) = self.runner.as_ref().map(Runner::record).filter(own) else { return false };
+        let Some(record) = self.recovery.runner().map(Runner::record).filter(own) else { return false };
         if !record.hooks.iter().any(|run| hook::gates(&policy.hooks, run)) {
             // A stalled primary that has stopped responding has not recovered.
             let well = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
@@ -132,14 +239,14 @@ impl<W: World> Cluster<W> {
 
     pub(super) fn stop_recovery(&mut self) {
         tracing::warn!(cluster = %self.key, "leadership is not sure: the recovery is left to the next leader");
-        if let Some(runner) = self.runner.take() {
+        if let Some(runner) = self.recovery.take_runner() {
             self.note_left(&runner);
         }
-        self.not_before = self.world.now().plus_ms(GAP_MS);
+        self.recovery.not_before = self.world.now().plus_ms(GAP_MS);
     }
 
-    pub(super) fn recovery_finished(&mut self) {
-        let Some(runner) = self.runner.take() else {
+    fn recovery_finished(&mut self) {
+        let Some(runner) = self.recovery.take_runner() else {
             return;
         };
         let (record, now) = (runner.record().clone(), self.world.now());
@@ -159,9 +266,9 @@ impl<W: World> Cluster<W> {
         } else if record.phase == Phase::Pending {
             // Creating the record or winning the epoch failed. No server was changed, and the next attempt completes
             // the missing part.
-            self.not_before = now.plus_ms(GAP_MS);
+            self.recovery.not_before = now.plus_ms(GAP_MS);
             if runner.taken() {
-                self.spoilt = record.epoch;
+                self.recovery.spoilt = record.epoch;
                 // No watch has delivered the conflicting record yet. Read its outcome before starting another recovery.
                 self.read_again(now, record.epoch);
             } else if runner.forbidden() {
@@ -170,7 +277,7 @@ impl<W: World> Cluster<W> {
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
         } else if !record.cause.kind().is_requested() {
-            self.rest_until = now.plus_ms(RETRY_MS);
+            self.recovery.rest_until = now.plus_ms(RETRY_MS);
         }
     }
 
@@ -183,7 +290,7 @@ impl<W: World> Cluster<W> {
             return self.refuse_taken(Request { problem, ..request }, record.message);
         }
         tracing::warn!(cluster = %self.key, recovery = record.record, "{}: {} cannot begin: {}", self.key, record.record, record.message);
-        self.not_before = now.plus_ms(FORBIDDEN_MS);
+        self.recovery.not_before = now.plus_ms(FORBIDDEN_MS);
         self.history.barred = Some((now.plus_ms(2 * FORBIDDEN_MS), record.message));
     }
 }

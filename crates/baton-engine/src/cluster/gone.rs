@@ -60,7 +60,7 @@ impl<W: World> Cluster<W> {
         if !stopped.is_empty() || halfway.is_some() {
             self.history.unfinished.get_or_insert_with(|| record.record.clone());
             let to_job = runner.may_be_left();
-            self.gone.left =
+            self.recovery.gone.left =
                 Some(Left { record: record.record.clone(), epoch: record.epoch, stopped, to_job, halfway });
         }
     }
@@ -70,10 +70,11 @@ impl<W: World> Cluster<W> {
     pub(super) fn write_again(&mut self, now: Mono, record: &str, read: &History) -> bool {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
         let leads = self.world.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();
-        let left = self.gone.left.as_ref().filter(|left| leads && left.record == record && left.epoch >= newest);
+        let left =
+            self.recovery.gone.left.as_ref().filter(|left| leads && left.record == record && left.epoch >= newest);
         let Some(halfway) = left.and_then(|left| left.halfway.clone()) else { return false };
         tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is gone, and cannot be left as it is: it is written again", self.key);
-        self.claiming = Some(now);
+        self.recovery.begin_claim(now);
         let world = Arc::clone(&self.world);
         let begin = async move {
             match world.begin(&halfway).await {
@@ -90,7 +91,7 @@ impl<W: World> Cluster<W> {
     /// nothing if `read` shows that another recovery has started since.
     pub(super) fn start_left(&mut self, now: Mono, record: &str, read: &History) {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
-        let left = self.gone.left.take().filter(|left| left.record == record && left.epoch >= newest);
+        let left = self.recovery.gone.left.take().filter(|left| left.record == record && left.epoch >= newest);
         let until = self.world.leader_until().filter(|until| *until > now && read.unfinished.is_none());
         let Some((left, until)) = left.zip(until) else { return };
         for server in left.stopped {

@@ -85,11 +85,11 @@ impl<W: World> Cluster<W> {
     /// next tries to renew its executor lease.
     pub(super) fn unclaimed(&mut self, now: Mono, read: &History) {
         let Some((record, hold)) = self.unshown(read) else {
-            self.not_before = now.plus_ms(GAP_MS);
+            self.recovery.not_before = now.plus_ms(GAP_MS);
             return;
         };
-        let unseen_ms = self.gone.since.map_or(0, |since| now.since_ms(since));
-        match hold.filter(|_| !self.gone.was_own(&record)) {
+        let unseen_ms = self.recovery.gone.since.map_or(0, |since| now.since_ms(since));
+        match hold.filter(|_| !self.recovery.gone.was_own(&record)) {
             Some(hold) if unseen_ms < hold.patience_ms.max(UNSEEN_MS) => {
                 let patience_ms = hold.patience_ms.max(UNSEEN_MS);
                 let reason = format!("{record} is gone");
@@ -119,8 +119,8 @@ impl<W: World> Cluster<W> {
     /// records are read.
     pub(super) fn note_hold(&mut self, now: Mono) {
         let version = self.history.hold.as_ref().map(|hold| &hold.version);
-        if self.held.as_ref().map(|(version, _)| version) != version {
-            self.held = version.map(|version| (version.clone(), now));
+        if self.reads.held.as_ref().map(|(version, _)| version) != version {
+            self.reads.held = version.map(|version| (version.clone(), now));
         }
     }
 
@@ -135,7 +135,7 @@ impl<W: World> Cluster<W> {
             self.judge_anew(&record);
             return;
         }
-        self.claiming = Some(now);
+        self.recovery.begin_claim(now);
         let (world, executor, key) = (Arc::clone(&self.world), self.executor.clone(), self.key.clone());
         let claim = async move {
             let error = match world.claim(&record, &executor, hold.as_ref()).await {
@@ -155,7 +155,7 @@ impl<W: World> Cluster<W> {
     }
 
     fn overdue(&self, hold: &Hold, now: Mono) -> bool {
-        let held = self.held.as_ref().filter(|(version, _)| *version == hold.version);
+        let held = self.reads.held.as_ref().filter(|(version, _)| *version == hold.version);
         held.is_some_and(|(_, since)| claim::overdue(hold, *since, now))
     }
 

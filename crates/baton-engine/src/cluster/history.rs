@@ -18,6 +18,26 @@ use baton_core::{
     time::Mono,
 };
 
+/// State of the reads that fill the history.
+#[derive(Debug)]
+pub(super) struct Reads {
+    /// Time at which the records were last read.
+    read_at: Mono,
+    /// Highest epoch for which all records were read because no watch had delivered that epoch's record.
+    asked: Epoch,
+    /// Time at which another process's recovery last ended. Probes that began earlier may show the state before that
+    /// recovery.
+    pub(super) settled: Mono,
+    /// Version of the record that is reserved for a Job, and the time at which this process first saw that version.
+    pub(super) held: Option<(String, Mono)>,
+}
+
+impl Reads {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { read_at: now, asked: Epoch(0), settled: now, held: None }
+    }
+}
+
 impl<W: World> Cluster<W> {
     /// Returns the highest known epoch.
     pub(super) fn epoch(&self) -> Epoch {
@@ -35,9 +55,9 @@ impl<W: World> Cluster<W> {
         let known: BTreeSet<_> = self.history.past.iter().filter(ended).map(|past| past.name.clone()).collect();
         let unseen = read.past.iter().filter(ended).any(|past| !known.contains(&past.name));
         let now = self.world.now();
-        self.gone.since = unshown.is_some().then(|| self.gone.since.unwrap_or(now));
-        self.history.renew(read, now.since_ms(self.read_at));
-        self.read_at = now;
+        self.recovery.gone.since = unshown.is_some().then(|| self.recovery.gone.since.unwrap_or(now));
+        self.history.renew(read, now.since_ms(self.reads.read_at));
+        self.reads.read_at = now;
         self.forget_operations();
         if let Some((record, hold)) = unshown {
             (self.history.unfinished, self.history.hold) = (Some(record), hold);
@@ -47,7 +67,8 @@ impl<W: World> Cluster<W> {
             self.none_under_way();
         }
         self.note_hold(self.world.now());
-        let promoted = self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && self.runner.is_none());
+        let promoted =
+            self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && !self.recovery.is_running());
         self.made_elsewhere(promoted.and_then(|last| last.new_primary.clone()));
         self.remember_lost(&lost);
     }
@@ -57,7 +78,7 @@ impl<W: World> Cluster<W> {
     pub(super) fn none_under_way(&mut self) {
         let now = self.world.now();
         self.history.unfinished = None;
-        self.settled = now;
+        self.reads.settled = now;
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
     }
 
@@ -67,7 +88,7 @@ impl<W: World> Cluster<W> {
         let epoch = self.desired.epoch;
         let name = record_name(&self.key.name, epoch);
         let newest = self.history.last.as_ref().is_some_and(|last| last.epoch >= epoch);
-        let known = newest || self.asked >= epoch || self.history.past.iter().any(|past| past.name == name);
+        let known = newest || self.reads.asked >= epoch || self.history.past.iter().any(|past| past.name == name);
         if !known {
             self.read_again(now, epoch);
         }
@@ -75,7 +96,7 @@ impl<W: World> Cluster<W> {
     }
 
     pub(super) fn read_again(&mut self, now: Mono, epoch: Epoch) {
-        self.claiming = Some(now);
+        self.recovery.begin_claim(now);
         let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
         let name = record_name(&self.key.name, epoch);
         let read = async move {
@@ -106,21 +127,20 @@ impl<W: World> Cluster<W> {
         epoch: Epoch,
         read: Result<Box<(History, Option<Recovery>)>, JournalError>,
     ) {
-        let since = self.claiming.take();
+        let since = self.recovery.end_claim().unwrap_or(now);
         match read.map(|read| *read) {
             Ok((read, found)) => {
-                self.asked = self.asked.max(epoch);
+                self.reads.asked = self.reads.asked.max(epoch);
                 if epoch == UNCLAIMED {
                     self.unclaimed(now, &read);
                 }
                 self.take_history(read);
                 if let Some(record) = found {
-                    self.claiming = since;
-                    self.claimed(record);
+                    self.claimed(since, record);
                 }
             }
             Err(error) => {
-                self.not_before = now.plus_ms(GAP_MS);
+                self.recovery.not_before = now.plus_ms(GAP_MS);
                 tracing::warn!(cluster = %self.key, "the records of failovers cannot be read: {error}");
             }
         }

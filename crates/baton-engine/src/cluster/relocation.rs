@@ -6,63 +6,77 @@
 
 use std::sync::Arc;
 
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
 
-use super::{Cluster, Done};
+use super::{
+    Cluster, Done,
+    maintenance::{Driver, Exit, MaintenanceTask, Stage, Write},
+};
 use crate::{
-    calm::GAP_MS,
     decide,
     outlook::Outlook,
     ports::{JournalError, World},
 };
 use baton_core::{
-    housekeeping::Duty,
+    analysis::Analysis,
     id::ServerAddr,
     recovery::{Phase, Recovery},
     relocation::{
+        Plan,
         course::{Beginning, Course},
         hold::{Earlier, next_number},
         record_name,
     },
-    step::ActionError,
+    step::{Action, ActionError, Duty},
     time::Mono,
     topology::Topology,
 };
 
-/// Time for which writing the outcome of a relocation is retried, in milliseconds. After that, the next process that
-/// reads the record finishes it.
-const CLOSE_MS: u64 = 30_000;
+impl MaintenanceTask for Course {
+    /// After this time, the next process that reads the record finishes it.
+    const OUTCOME_RETRY_MS: u64 = 30_000;
 
-/// Stage of the current relocation.
-#[derive(Debug)]
-pub(super) enum Relocating {
-    /// The record is being created.
-    Beginning(Box<Course>),
-    /// A relocation that another process started is being taken over.
-    Claiming,
-    /// Replicas are being moved.
-    Acting(Box<Course>),
-    /// The outcome is being persisted. Holds the time of the first attempt and, if a write failed, of the next.
-    Closing(Box<Course>, Mono, Option<Mono>),
+    fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self> {
+        &mut cluster.relocations.driver
+    }
+
+    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Done> {
+        let record = self.record().clone();
+        let persist = async move {
+            let result = match write {
+                Write::Start => world.begin(&record).await,
+                Write::Outcome => world.save(&record).await,
+            };
+            Done::Relocation(write, result)
+        };
+        persist.boxed()
+    }
+
+    fn required_write(&self, _: &[Duty]) -> Option<Write> {
+        self.finished().then_some(Write::Outcome)
+    }
+
+    fn start_persisted(&mut self, now: Mono) {
+        self.recorded(now);
+    }
+
+    fn action_started(&mut self, now: Mono, server: &ServerAddr, action: Action) {
+        self.started(now, server, action);
+    }
+
+    fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
+        self.acted(now, server, error);
+    }
 }
 
 /// In-memory state of a cluster's relocations.
 #[derive(Debug, Default)]
 pub(super) struct Relocations {
-    pub(super) now: Option<Relocating>,
+    pub(super) driver: Driver<Course>,
     /// The last relocation that this process finished, and when. It is used until a read shows the record as finished.
     ended: Option<(Earlier, Mono)>,
-    /// Earliest time at which the next relocation may start.
-    not_before: Mono,
     /// Highest record number that was found taken. The next relocation uses a higher one.
     spoilt: u64,
-}
-
-/// Result of a write to a relocation's record.
-pub(super) enum Written {
-    Begun(Result<(), JournalError>),
-    Claimed(Result<Box<Recovery>, JournalError>),
-    Closed(Result<(), JournalError>),
 }
 
 impl Relocations {
@@ -79,43 +93,21 @@ impl Relocations {
         let others = read.iter().filter(|past| own.as_ref().is_none_or(|own| own.record != past.record));
         others.cloned().chain(own.clone()).collect()
     }
-
-    /// Passes the result of an action on a server to the current relocation.
-    pub(super) fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
-        if let Some(Relocating::Acting(course)) = &mut self.now {
-            course.acted(now, server, error);
-        }
-    }
 }
 
 impl<W: World> Cluster<W> {
     /// Starts, takes over or advances the relocation for a failed intermediate primary.
-    pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: Outlook) {
-        match self.relocations.now.take() {
-            None if !outlook.free || now < self.relocations.not_before => {}
-            None => match (self.history.relocating.clone(), outlook.begin) {
-                (Some(record), _) if !self.closed_here(&record) => self.take_over(record),
-                (_, Some((analysis, plan))) => {
-                    let first_sign = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
-                    let first_sign = first_sign.unwrap_or(now);
-                    let known = self.relocations.known(&self.history.relocations, now);
-                    let number = next_number(&known).max(self.relocations.spoilt.saturating_add(1));
-                    let beginning = Beginning {
-                        record: record_name(&self.key.name, number),
-                        epoch: self.epoch(),
-                        executor: &self.executor,
-                        analysis: &analysis,
-                        evidence: decide::evidence(&analysis, first_sign),
-                        first_sign,
-                        hooks: &self.desired.policy.hooks,
-                    };
-                    self.begin_relocation(Course::new(now, &self.snapshot, plan, beginning));
-                }
-                _ => {}
-            },
-            Some(Relocating::Acting(course)) => self.move_on(now, until, course, &outlook),
-            Some(Relocating::Closing(course, since, Some(at))) if now >= at => self.close(course, since),
-            other => self.relocations.now = other,
+    pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: &Outlook) {
+        if !outlook.free || !self.relocations.driver.may_start(now) {
+            return self.advance_task(now, until, outlook.free, |cluster, course: &mut Course| {
+                let called_for = outlook.lost.contains(&course.record().old_primary);
+                course.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), &cluster.desired.policy, called_for)
+            });
+        }
+        match (self.history.relocating.clone(), &outlook.begin) {
+            (Some(record), _) if !self.closed_here(&record) => self.take_over(record),
+            (_, Some((analysis, plan))) => self.begin_relocation(self.new_relocation(now, analysis, plan.clone())),
+            _ => {}
         }
     }
 
@@ -123,91 +115,79 @@ impl<W: World> Cluster<W> {
         self.relocations.ended.as_ref().is_some_and(|(past, _)| past.record == record)
     }
 
+    fn new_relocation(&self, now: Mono, analysis: &Analysis, plan: Plan) -> Course {
+        let first_sign = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
+        let first_sign = first_sign.unwrap_or(now);
+        let known = self.relocations.known(&self.history.relocations, now);
+        let number = next_number(&known).max(self.relocations.spoilt.saturating_add(1));
+        let beginning = Beginning {
+            record: record_name(&self.key.name, number),
+            epoch: self.epoch(),
+            executor: &self.executor,
+            analysis,
+            evidence: decide::evidence(analysis, first_sign),
+            first_sign,
+            hooks: &self.desired.policy.hooks,
+        };
+        Course::new(now, &self.snapshot, plan, beginning)
+    }
+
     fn begin_relocation(&mut self, course: Course) {
-        let (world, record) = (Arc::clone(&self.world), course.record().clone());
+        let record = course.record();
         tracing::warn!(cluster = %self.key, recovery = record.record, "{} of {}: its replicas are moved", record.cause.analysis, record.old_primary);
-        self.relocations.now = Some(Relocating::Beginning(Box::new(course)));
-        self.side.push(async move { Done::Relocation(Written::Begun(world.begin(&record).await)) }.boxed());
+        self.persist_start(Box::new(course));
     }
 
     fn take_over(&mut self, record: String) {
         let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
-        self.relocations.now = Some(Relocating::Claiming);
-        let claim = async move {
-            Done::Relocation(Written::Claimed(world.claim(&record, &executor, None).await.map(Box::new)))
-        };
+        self.relocations.driver.stage = Stage::Claiming;
+        let claim = async move { Done::RelocationClaim(world.claim(&record, &executor, None).await.map(Box::new)) };
         self.side.push(claim.boxed());
     }
 
-    fn move_on(&mut self, now: Mono, until: Mono, mut course: Box<Course>, outlook: &Outlook) {
-        if outlook.free {
-            let called_for = outlook.lost.contains(&course.record().old_primary);
-            let topology = Topology::of(&self.snapshot);
-            for duty in course.pass(&self.snapshot, &topology, &self.desired.policy, called_for) {
-                if self.free_at(&duty.server, now) {
-                    course.started(now, &duty.server, duty.action.clone());
-                    self.start(now, until, duty);
-                }
+    /// Handles the result of taking over a relocation that another process started.
+    pub(super) fn relocation_claimed(&mut self, now: Mono, result: Result<Box<Recovery>, JournalError>) {
+        if !matches!(self.relocations.driver.stage, Stage::Claiming) {
+            return;
+        }
+        self.relocations.driver.stage = Stage::Idle;
+        match result {
+            Ok(record) if record.phase.finished() => self.relocation_ended(now, &record),
+            // Begin again, because it is unknown whether the hooks that can veto the relocation have finished.
+            Ok(record) if record.phase == Phase::Pending => {
+                self.begin_relocation(Course::resume(*record, now, self.world.wall_ms()));
             }
+            Ok(record) => {
+                let mut course = Course::resume(*record, now, self.world.wall_ms());
+                course.recorded(now);
+                self.relocations.driver.stage = Stage::Running(Box::new(course));
+            }
+            Err(error) => self.relocation_failed(now, &error),
         }
-        if course.finished() {
-            self.close(course, now);
-        } else {
-            self.relocations.now = Some(Relocating::Acting(course));
-        }
-    }
-
-    fn close(&mut self, course: Box<Course>, since: Mono) {
-        let (world, record) = (Arc::clone(&self.world), course.record().clone());
-        self.relocations.now = Some(Relocating::Closing(course, since, None));
-        self.side.push(async move { Done::Relocation(Written::Closed(world.save(&record).await)) }.boxed());
     }
 
     /// Handles the result of a write to a relocation's record.
-    pub(super) fn relocation_written(&mut self, written: Written) {
-        let now = self.world.now();
-        match (self.relocations.now.take(), written) {
-            (Some(Relocating::Beginning(mut course)), Written::Begun(Ok(()))) => {
-                course.recorded(now);
-                self.relocations.now = Some(Relocating::Acting(course));
-            }
-            (Some(Relocating::Beginning(mut course)), Written::Begun(Err(JournalError::Vetoed(reason)))) => {
+    pub(super) fn relocation_persisted(&mut self, now: Mono, write: Write, result: Result<(), JournalError>) {
+        match self.relocations.driver.persisted(now, write, result) {
+            Some(Exit::NotStarted(mut course, JournalError::Vetoed(reason))) => {
                 tracing::warn!(cluster = %self.key, recovery = course.record().record, "{reason}");
                 course.vetoed(now, reason);
-                self.close(course, now);
+                self.persist_outcome(course, now);
             }
-            (Some(Relocating::Beginning(course)), Written::Begun(Err(error))) => {
+            Some(Exit::NotStarted(course, error)) => {
                 if matches!(error, JournalError::Lost(_)) {
                     let number = course.record().record.rsplit('-').next().and_then(|number| number.parse().ok());
                     self.relocations.spoilt = number.unwrap_or(self.relocations.spoilt);
                 }
                 self.relocation_failed(now, &error);
             }
-            (Some(Relocating::Claiming), Written::Claimed(Ok(record))) if record.phase.finished() => {
-                self.relocation_ended(now, &record);
-            }
-            (Some(Relocating::Claiming), Written::Claimed(Ok(record))) if record.phase == Phase::Pending => {
-                // Begin again, because it is unknown whether the hooks that can veto the relocation have finished.
-                self.begin_relocation(Course::resume(*record, now, self.world.wall_ms()));
-            }
-            (Some(Relocating::Claiming), Written::Claimed(Ok(record))) => {
-                let mut course = Course::resume(*record, now, self.world.wall_ms());
-                course.recorded(now);
-                self.relocations.now = Some(Relocating::Acting(Box::new(course)));
-            }
-            (Some(Relocating::Claiming), Written::Claimed(Err(error))) => self.relocation_failed(now, &error),
-            (Some(Relocating::Closing(course, since, _)), Written::Closed(result)) => match result {
-                Err(JournalError::Unavailable(_)) if now.since_ms(since) < CLOSE_MS => {
-                    self.relocations.now = Some(Relocating::Closing(course, since, Some(now.plus_ms(GAP_MS))));
-                }
-                _ => self.relocation_ended(now, course.record()),
-            },
-            (other, _) => self.relocations.now = other,
+            Some(Exit::Finished(course)) => self.relocation_ended(now, course.record()),
+            None => {}
         }
     }
 
     fn relocation_failed(&mut self, now: Mono, error: &JournalError) {
-        self.relocations.not_before = now.plus_ms(GAP_MS);
+        self.relocations.driver.back_off(now);
         tracing::warn!(cluster = %self.key, "the recovery of an intermediate primary waits: {error}");
     }
 
@@ -222,18 +202,5 @@ impl<W: World> Cluster<W> {
             left: left.cloned().collect(),
         };
         self.relocations.ended = Some((past, now));
-    }
-
-    /// Starts the replica repairs that the spec enables. Repairs have the lowest priority: `free` is true if nothing
-    /// more urgent is going on.
-    pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<Duty>) {
-        for duty in self.repairs.allowed(now, due) {
-            if free && self.free_at(&duty.server, now) {
-                if self.repairs.tried(now, &duty.server) {
-                    tracing::warn!(cluster = %self.key, server = %duty.server, "{}: the last attempt at its repair for now", duty.server);
-                }
-                self.start(now, until, duty);
-            }
-        }
     }
 }

@@ -25,7 +25,7 @@ impl<W: World> Cluster<W> {
         }
         self.snapshot.ledger.renew(self.desired.semi_sync.clone());
         self.adopt_ackers();
-        if self.runner.is_none() && (self.snapshot.primary.is_none() || self.desired.epoch > known) {
+        if !self.recovery.is_running() && (self.snapshot.primary.is_none() || self.desired.epoch > known) {
             let recorded = recorded_primary(&self.desired, self.history.last.as_ref());
             self.snapshot.follow(recorded.or(self.snapshot.primary.clone()));
         }
@@ -45,12 +45,14 @@ impl<W: World> Cluster<W> {
     /// A replica that discovery had not found is assumed to come from the spec. It is removed once the spec no longer
     /// lists it, as with a deleted pod.
     pub(super) fn adopt_ackers(&mut self) {
-        self.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
+        self.semi_sync.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
         for addr in self.snapshot.ledger.ackers() {
             let named = !self.desired.known.contains(&addr);
             if let Entry::Vacant(place) = self.snapshot.servers.entry(addr.clone()) {
                 place.insert(ServerState { named, ..ServerState::default() });
-                self.presumed.extend((named && !self.desired.policy.servers.contains_key(&addr)).then_some(addr));
+                self.semi_sync
+                    .presumed
+                    .extend((named && !self.desired.policy.servers.contains_key(&addr)).then_some(addr));
             }
         }
     }
@@ -77,7 +79,7 @@ impl<W: World> Cluster<W> {
         for addr in discovery::remembered(lost, policy) {
             // A semi-sync replica without a source is missing from `status.servers`, so it was wrongly assumed to have
             // been removed from the spec. Mark it as discovered.
-            let found = !policy.has_pods() && self.presumed.remove(addr);
+            let found = !policy.has_pods() && self.semi_sync.presumed.remove(addr);
             self.snapshot.servers.entry(addr.clone()).or_default().named &= !found;
         }
     }
@@ -157,7 +159,7 @@ impl<W: World> Cluster<W> {
         // has the address is the real primary.
         let replaced = self.history.last.as_ref().and_then(|last| last.old_primary_uuid.as_ref());
         let now = uuid.filter(|uuid| Some(*uuid) != replaced).and_then(|uuid| ledger.moved.get(uuid)).cloned();
-        if now.is_some() && self.runner.is_none() {
+        if now.is_some() && !self.recovery.is_running() {
             self.snapshot.follow(now);
         }
     }
@@ -174,7 +176,7 @@ impl<W: World> Cluster<W> {
 
     /// Updates the running recovery with the current addresses of its servers.
     fn readdress(&mut self) {
-        let Some(runner) = &mut self.runner else { return };
+        let Some(runner) = self.recovery.runner_mut() else { return };
         let before = runner.record().old_primary.clone();
         runner.readdress(&self.snapshot, &self.desired.policy);
         if self.snapshot.primary.as_ref() == Some(&before) {

@@ -26,15 +26,15 @@ impl<W: World> Cluster<W> {
         if self.unread(now) {
             return;
         }
-        if !matches!(self.place, Place::Has(..)) {
+        if !matches!(self.recovery.place, Place::Has(..)) {
             match self.world.turn(&self.key, self.desired.policy.failover.priority, now) {
-                Some(turn) => self.place = Place::Has(turn, now),
+                Some(turn) => self.recovery.place = Place::Has(turn, now),
                 None => {
-                    if !matches!(self.place, Place::Waits) {
+                    if !matches!(self.recovery.place, Place::Waits) {
                         let (what, server) = (analysis.code.name(), &analysis.server);
                         tracing::warn!(cluster = %self.key, "{what} of {server}: other clusters are recovered first");
                     }
-                    self.place = Place::Waits;
+                    self.recovery.place = Place::Waits;
                     return;
                 }
             }
@@ -43,10 +43,10 @@ impl<W: World> Cluster<W> {
     }
 
     pub(super) fn end_turn(&mut self, now: Mono) {
-        let begun = self.runner.as_ref().is_some_and(|runner| !runner.record().phase.promoted());
-        match self.place {
-            Place::Has(_, since) if !begun || now.since_ms(since) >= HELD_MS => self.place = Place::Aside,
-            Place::Waits if begun => self.place = Place::Aside,
+        let begun = self.recovery.runner().is_some_and(|runner| !runner.record().phase.promoted());
+        match self.recovery.place {
+            Place::Has(_, since) if !begun || now.since_ms(since) >= HELD_MS => self.recovery.place = Place::Aside,
+            Place::Waits if begun => self.recovery.place = Place::Aside,
             Place::Aside | Place::Waits | Place::Has(..) => {}
         }
     }

@@ -1,0 +1,68 @@
+//! Publication of the cluster state and of the probe schedule.
+
+use std::sync::Arc;
+
+use super::{Cluster, replace};
+use crate::{
+    facts::History,
+    picture::{Ask, Picture},
+    ports::World,
+    watching,
+};
+
+/// Minimum time between two publications of unchanged cluster state, in milliseconds. It is slightly shorter than the
+/// one second between the reconcile passes of a healthy cluster.
+const PUBLISHED_MS: u64 = 900;
+/// Minimum time between two publications during a recovery, in milliseconds. Copying the state delays the recovery's
+/// steps.
+const RECOVERING_MS: u64 = 100;
+
+impl<W: World> Cluster<W> {
+    /// Publishes the probe schedule. `leads` is whether this process may act as the leader.
+    pub(super) fn publish_schedule(&self, leads: bool) {
+        let mut schedule = watching::watching(&self.snapshot, &self.desired.policy, self.recovery.is_running());
+        // Only the leader writes to Baton's tables. It does not do so during an unfinished recovery, whose executor
+        // decides which server is writable.
+        if !leads || self.history.unfinished.is_some() {
+            (schedule.canary, schedule.prepared, schedule.reigned) = (None, None, None);
+        }
+        schedule.closes = self.snapshot.primary.clone().filter(|_| leads && self.requests.hands_over());
+        self.outputs.watching.send_if_modified(|old| replace(old, schedule));
+    }
+
+    /// Replies with a copy of the cluster state. Copying is expensive, so concurrent readers share one copy.
+    pub(super) fn show(&mut self, ask: Ask) {
+        // The reader may have stopped waiting.
+        let _unread = ask.send(self.shared());
+    }
+
+    /// Publishes the cluster state, so that a listing of all clusters does not have to wait for every cluster's task.
+    pub(super) fn publish(&mut self, news: bool) {
+        let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
+            age_ms if self.recovery.is_running() => age_ms >= RECOVERING_MS,
+            age_ms => news || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
+        };
+        if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
+            let picture = self.shared();
+            self.outputs.picture.send_replace(Some(picture));
+        }
+    }
+
+    fn shared(&mut self) -> Arc<Picture> {
+        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
+        Arc::clone(self.given.insert(picture))
+    }
+
+    fn picture(&self) -> Picture {
+        let view = self.outputs.view.borrow().clone();
+        let known = &self.history;
+        let history = History {
+            past: known.past.clone(),
+            unfinished: known.unfinished.clone(),
+            last: known.last.clone(),
+            relocations: self.relocations.known(&known.relocations, self.world.now()),
+            ..History::default()
+        };
+        Picture::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
+    }
+}

@@ -1,0 +1,110 @@
+//! Makes the target of a switchover a direct replica of the primary before the switchover starts. Nothing is persisted,
+//! because the next leader can derive the move from the `MysqlSwitchover`.
+
+use super::Cluster;
+use crate::ports::World;
+use baton_core::{
+    id::ServerAddr,
+    operation::{Course, Operation, Phase, Report, Task},
+    request::to_move,
+    step::ActionError,
+    time::Mono,
+};
+
+/// In-memory state of the moves of switchover targets.
+#[derive(Debug, Default)]
+pub(super) struct TargetMoves {
+    current: Option<TargetMove>,
+    /// UID of the last switchover whose target was moved.
+    last_uid: Option<String>,
+}
+
+/// One move of a switchover's target.
+#[derive(Debug)]
+pub(super) struct TargetMove {
+    course: Box<Course>,
+    /// The target's previous source, or `None` while the target is moved back after a failure.
+    from: Option<ServerAddr>,
+}
+
+impl TargetMove {
+    fn new(now: Mono, operation: Operation, from: Option<ServerAddr>) -> Self {
+        Self { course: Box::new(Course::hurried(operation, now)), from }
+    }
+}
+
+impl TargetMoves {
+    pub(super) fn is_running(&self) -> bool {
+        self.current.is_some()
+    }
+
+    /// Passes the result of an action on a server to the current move.
+    pub(super) fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
+        if let Some(current) = &mut self.current {
+            current.course.acted(now, server, error);
+        }
+    }
+}
+
+impl<W: World> Cluster<W> {
+    /// Returns the move that the next switchover needs before it can start.
+    pub(super) fn first_move(&mut self, now: Mono) -> Option<TargetMove> {
+        let (request, _) = self.requests.first(now)?;
+        let other = request.server.is_some() && request.server != self.snapshot.primary;
+        if request.problem.is_some() || other {
+            // The request will be refused next.
+            return None;
+        }
+        let to = to_move(request, &self.snapshot, &self.desired.policy)?.clone();
+        let (name, uid) = (request.record.clone(), request.uid.clone());
+        if self.operations.target_moves.last_uid.as_ref() == Some(&uid) {
+            // The target was already moved once. If it is no longer below the primary, assume that it was moved back on
+            // purpose.
+            self.refuse_unmoved(&uid, "that was tried before");
+            return None;
+        }
+        if let Some(primary) = &self.snapshot.primary {
+            self.requests.means(&uid, primary);
+        }
+        tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} is moved below the primary first", self.key);
+        self.operations.target_moves.last_uid = Some(uid.clone());
+        let channel = self.snapshot.last(&to).and_then(|seen| seen.channels.first());
+        let from = channel.and_then(|channel| self.snapshot.source_of(channel)).cloned();
+        Some(TargetMove::new(now, Operation::new(name, uid, to, Task::Relocate(None)), from))
+    }
+
+    /// Continues the current move. It pauses unless `free` is set.
+    pub(super) fn resume_target_move(&mut self, now: Mono, until: Mono, free: bool) {
+        match self.operations.target_moves.current.take() {
+            // The switchover was deleted or already answered, so stop moving its target.
+            Some(current) if current.from.is_some() && !self.requests.is_open(&current.course.report().uid) => {}
+            Some(current) if free => self.move_first(now, until, current),
+            paused => self.operations.target_moves.current = paused,
+        }
+    }
+
+    /// Advances the move of a switchover's target. After the move succeeds, all checks of the switchover run again.
+    pub(super) fn move_first(&mut self, now: Mono, until: Mono, TargetMove { mut course, from }: TargetMove) {
+        let planned = self.plan_operation(&mut course);
+        if course.finished() {
+            let Report { name, uid, phase, message, .. } = course.report();
+            match (phase, from) {
+                (Phase::Succeeded, Some(_)) => self.requests.renew(&uid, now),
+                (_, Some(from)) => {
+                    let to = self.requests.candidate(&uid);
+                    self.refuse_unmoved(&uid, &message);
+                    // Move the target back, because it may now point to a primary that it cannot reach.
+                    let back = to.map(|to| Operation::new(name, uid, to, Task::Relocate(Some(from))));
+                    self.operations.target_moves.current = back.map(|back| TargetMove::new(now, back, None));
+                }
+                (_, None) => {}
+            }
+            return;
+        }
+        if course.needs_record(&planned) {
+            course.record();
+        }
+        self.start_planned(now, until, course.as_mut(), planned);
+        self.operations.target_moves.current = Some(TargetMove { course, from });
+    }
+}
