@@ -4,21 +4,21 @@
 //! One loop processes all inputs into one snapshot, so no decision is based on partially updated state. Standby
 //! operators run the same loop. Only the leadership check (see [`super::ports::Leadership`]) keeps them from acting.
 
-mod answering;
 mod channels;
-mod duties;
 mod failover;
-mod gone;
-mod held;
 mod history;
+mod housekeeping;
+mod job;
+mod limiter;
 mod maintenance;
-mod members;
-mod operating;
+mod missing_record;
+mod operation;
 mod publish;
 mod relocation;
+mod requests;
+mod semi_sync;
 mod servers;
 mod target_move;
-mod turn;
 
 use std::{pin::pin, sync::Arc};
 
@@ -26,13 +26,13 @@ use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 
 pub use self::channels::{Inputs, Outputs};
 use self::{
-    duties::{Actions, Rest},
     failover::RecoveryState,
     history::Reads,
+    housekeeping::{Actions, Rest},
     maintenance::{Stage, Write},
-    members::SemiSyncState,
-    operating::Operations,
+    operation::Operations,
     relocation::Relocations,
+    semi_sync::SemiSyncState,
 };
 use super::{
     calm::{GAP_MS, Rhythm, is_down, news},
@@ -364,7 +364,7 @@ impl<W: World> Cluster<W> {
             // accepts writes.
             Next::Duties(mut duties) if now < self.recovery.rest_until => {
                 let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
-                duties.retain(|duty| protects(&duty.action) || duties::moves_workload(&duty.action));
+                duties.retain(|duty| protects(&duty.action) || housekeeping::moves_workload(&duty.action));
                 self.begin_duties(now, until, duties);
             }
             _ if now < self.recovery.rest_until => {}

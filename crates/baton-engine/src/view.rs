@@ -1,7 +1,7 @@
 //! Renders a snapshot as the cluster's status: server roles, problems and condition values. The status contains no
 //! timestamps or counters that change on their own, so an idle cluster causes no write to the API server.
 
-mod clients;
+mod routing;
 mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,8 +69,8 @@ pub(super) fn view(
         paused: paused(policy),
         tls_verified: security::tls_verified(snapshot, policy),
         recovering: facts.recovering.map(|record| record.epoch).or(left_open),
-        writer: clients::writer(snapshot, facts, primary.as_ref()),
-        readers: clients::readers(snapshot, facts, topology, &quarantined),
+        writer: routing::writer(snapshot, facts, primary.as_ref()),
+        readers: routing::readers(snapshot, facts, topology, &quarantined),
         primary,
         servers,
         binlog_readers: binlog_readers(snapshot),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Cluster, gone::Gone, history::past, turn::Place};
+use super::{Cluster, history::past, limiter::Place, missing_record::Gone};
 use crate::{
     calm::GAP_MS,
     decide,

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::FutureExt;
 
-use super::{Cluster, Done, held::UNCLAIMED, servers::left_behind};
+use super::{Cluster, Done, job::UNCLAIMED, servers::left_behind};
 use crate::{
     calm::GAP_MS,
     facts::History,
