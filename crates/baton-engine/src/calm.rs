@@ -17,51 +17,51 @@ const TICK_MS: u64 = 100;
 /// Time between two reconcile passes during a recovery when no input arrives, in milliseconds.
 const TICK_URGENT_MS: u64 = 10;
 /// Tick interval for a healthy cluster, in milliseconds. These ticks let the task detect that the process was paused.
-const TICK_CALM_MS: u64 = 250;
+const TICK_STEADY_MS: u64 = 250;
 /// Time between two reconcile passes of a healthy cluster, in milliseconds. Once it has elapsed, the pass runs right
 /// after a probe of the primary, or at the latest after twice this time.
-const CALM_MS: u64 = 1000;
+const STEADY_MS: u64 = 1000;
 /// Longest time for which the task may not run before its earlier probe results count as stale, in milliseconds.
 pub(super) const GAP_MS: u64 = 1000;
 
 /// Time after which a server that has never responded counts as down, in milliseconds.
-const NEVER_ANSWERED_MS: u64 = 2000;
+const NEVER_RESPONDED_MS: u64 = 2000;
 /// Time after which a failing server that has responded before counts as down, in milliseconds.
 const DOWN_MS: u64 = 60_000;
 
 /// Scheduler that decides when a cluster gets its next reconcile pass.
 #[derive(Debug)]
-pub(super) struct Rhythm {
+pub(super) struct PassScheduler {
     /// Time at which the task last woke up.
     ran_at: Mono,
     /// Time of the last reconcile pass.
     passed_at: Mono,
     /// Whether the cluster was in a steady state at the last pass.
-    calm: bool,
+    steady: bool,
     /// Whether the most recent probe result came from the primary.
-    in_order: bool,
+    primary_probed_last: bool,
 }
 
-impl Rhythm {
+impl PassScheduler {
     pub(super) fn new(now: Mono) -> Self {
-        Self { ran_at: now, passed_at: now, calm: false, in_order: false }
+        Self { ran_at: now, passed_at: now, steady: false, primary_probed_last: false }
     }
 
     /// Returns the longest time to wait for an input, in milliseconds.
     pub(super) fn tick_ms(&self, recovering: bool) -> u64 {
-        match (recovering, self.calm) {
+        match (recovering, self.steady) {
             (true, _) => TICK_URGENT_MS,
             (false, false) => TICK_MS,
-            (false, true) => TICK_CALM_MS,
+            (false, true) => TICK_STEADY_MS,
         }
     }
 
     /// Records that the task is running. Returns true if it was paused for so long that its probe results are stale.
-    pub(super) fn slept(&mut self, now: Mono) -> bool {
-        let slept = now.since_ms(self.ran_at) > GAP_MS;
+    pub(super) fn was_paused(&mut self, now: Mono) -> bool {
+        let was_paused = now.since_ms(self.ran_at) > GAP_MS;
         self.ran_at = now;
-        self.calm &= !slept;
-        slept
+        self.steady &= !was_paused;
+        was_paused
     }
 
     /// Records whether the latest probe result came from the primary.
@@ -69,46 +69,46 @@ impl Rhythm {
     /// Probes prove that a replica lacks transactions, or has errant ones, only if the primary was probed last. Probes
     /// arrive in a repeating order, so a periodic pass that ignored this could always run right after the same
     /// replica's probe.
-    pub(super) fn looked(&mut self, at_primary: bool) {
-        self.in_order = at_primary;
+    pub(super) fn probed(&mut self, at_primary: bool) {
+        self.primary_probed_last = at_primary;
     }
 
-    /// Returns whether a reconcile pass is due. `news` is true if an input changed.
+    /// Returns whether a reconcile pass is due. `changed` is true if an input changed.
     ///
     /// On an unhealthy cluster the leader runs a pass after every probe. A standby runs one only per tick or on a
     /// change, because it has no action that another probe could make due.
-    pub(super) fn due(&self, now: Mono, news: bool, leads: bool) -> bool {
-        let rested_ms = now.since_ms(self.passed_at);
-        let rested = rested_ms >= CALM_MS && self.in_order || rested_ms >= CALM_MS.saturating_mul(2);
-        news || !self.calm && (leads || rested_ms >= TICK_MS) || rested
+    pub(super) fn due(&self, now: Mono, changed: bool, leads: bool) -> bool {
+        let elapsed_ms = now.since_ms(self.passed_at);
+        let periodic = elapsed_ms >= STEADY_MS && self.primary_probed_last || elapsed_ms >= STEADY_MS.saturating_mul(2);
+        changed || !self.steady && (leads || elapsed_ms >= TICK_MS) || periodic
     }
 
     /// Records that a reconcile pass ran, and whether it found the cluster in a steady state.
-    pub(super) fn passed(&mut self, now: Mono, calm: bool) {
-        (self.passed_at, self.calm) = (now, calm);
+    pub(super) fn pass_ran(&mut self, now: Mono, steady: bool) {
+        (self.passed_at, self.steady) = (now, steady);
     }
 }
 
 /// Checks whether a probe result differs from the server's previous one. Transaction progress and heartbeats are
 /// ignored, because they change constantly in a healthy cluster.
-pub(super) fn news(state: Option<&ServerState>, look: &Look) -> bool {
+pub(super) fn shows_change(state: Option<&ServerState>, probe: &Look) -> bool {
     let Some(state) = state else { return false };
-    match (state.answering(), look) {
+    match (state.answering(), probe) {
         (Some(before), Ok(now)) => !same(before, now),
         _ => true,
     }
 }
 
 /// Checks whether every server responds and all analyses are structural warnings, not failures.
-pub(super) fn is_calm(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
+pub(super) fn is_steady_state(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
     let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
     snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
 }
 
 /// Checks whether all servers have been failing their probes for so long that one more failure changes no decision.
-pub(super) fn is_down(snapshot: &Snapshot) -> bool {
+pub(super) fn all_servers_down(snapshot: &Snapshot) -> bool {
     let down = |state: &ServerState| {
-        let limit_ms = if state.last.is_some() { DOWN_MS } else { NEVER_ANSWERED_MS };
+        let limit_ms = if state.last.is_some() { DOWN_MS } else { NEVER_RESPONDED_MS };
         state.failing_since.is_some_and(|since| snapshot.at.since_ms(since) >= limit_ms)
     };
     !snapshot.servers.is_empty() && snapshot.servers.values().all(down)
@@ -143,7 +143,7 @@ fn same(before: &Observation, now: &Observation) -> bool {
         && channels.iter().zip(&before.channels).all(|(now, before)| same_channel(before, now))
         && *downstream == before.downstream
         && same_semi_sync(&before.semi_sync, semi_sync)
-        && hang(commits.as_ref()) == hang(before.commits.as_ref())
+        && commits_wait(commits.as_ref()) == commits_wait(before.commits.as_ref())
         && *facts == before.facts
         && refuses_new.is_some() == before.refuses_new.is_some()
         && *lacks == before.lacks
@@ -170,7 +170,7 @@ fn same_semi_sync(before: &SemiSync, now: &SemiSync) -> bool {
         && before.replica_active == now.replica_active
 }
 
-fn hang(commits: Option<&Commits>) -> bool {
+fn commits_wait(commits: Option<&Commits>) -> bool {
     commits.is_some_and(|commits| commits.waiting > 0)
 }
 
@@ -225,11 +225,11 @@ mod tests {
     };
 
     /// Applies `change` to a copy of the latest probe result of `r1`, and returns whether that counts as a change.
-    fn again(cluster: &mut Cluster, change: impl Fn(&mut Observation)) -> bool {
+    fn changes_after(cluster: &mut Cluster, change: impl Fn(&mut Observation)) -> bool {
         let state = cluster.look().servers[&addr("r1")].clone();
-        let mut look = state.last.clone().unwrap();
-        change(&mut look);
-        news(Some(&state), &Ok(Box::new(look)))
+        let mut probe = state.last.clone().unwrap();
+        change(&mut probe);
+        shows_change(Some(&state), &Ok(Box::new(probe)))
     }
 
     #[test]
@@ -243,18 +243,18 @@ mod tests {
         };
         fail(&mut snapshot, "p");
         snapshot.at = at.plus_ms(DOWN_MS);
-        assert!(!is_down(&snapshot), "a replica answers");
+        assert!(!all_servers_down(&snapshot), "a replica answers");
         fail(&mut snapshot, "r1");
-        assert!(!is_down(&snapshot), "the replica has only just failed");
+        assert!(!all_servers_down(&snapshot), "the replica has only just failed");
         snapshot.at = at.plus_ms(2 * DOWN_MS);
-        assert!(is_down(&snapshot));
+        assert!(all_servers_down(&snapshot));
     }
 
     #[test]
     fn transactions_and_heartbeats_do_not_count_as_a_change() {
         let mut cluster = Cluster::primary_and_replicas(1);
-        assert!(!again(&mut cluster, |_| {}));
-        assert!(!again(&mut cluster, |seen| {
+        assert!(!changes_after(&mut cluster, |_| {}));
+        assert!(!changes_after(&mut cluster, |seen| {
             (seen.at.0, seen.took_ms) = (seen.at.0 + 1000, 3);
             (seen.executed, seen.channels[0].received) = (transactions(1, 200), transactions(1, 201));
             seen.channels[0].heartbeats += 2;
@@ -265,9 +265,9 @@ mod tests {
         cluster.semi_sync(1);
         let state = cluster.look().servers[&addr("p")].clone();
         let with = |change: fn(&mut SemiSyncSource)| {
-            let mut look = state.last.clone().unwrap();
-            change(look.semi_sync.source.as_mut().unwrap());
-            news(Some(&state), &Ok(Box::new(look)))
+            let mut probe = state.last.clone().unwrap();
+            change(probe.semi_sync.source.as_mut().unwrap());
+            shows_change(Some(&state), &Ok(Box::new(probe)))
         };
         assert!(!with(|source| source.waiting = 3));
         assert!(with(|source| source.clients = 0) && with(|source| source.timeout_ms = 1000));
@@ -286,55 +286,62 @@ mod tests {
             |seen| seen.holders = Some(vec![Holder { id: 7, seconds: 9, kind: HolderKind::Writes }]),
         ];
         for (change, number) in changes.iter().zip(1..) {
-            assert!(again(&mut cluster, change), "{number}");
+            assert!(changes_after(&mut cluster, change), "{number}");
         }
         let state = cluster.look().servers[&addr("r1")].clone();
         let failure = Failure { at: state.looked_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
-        assert!(news(Some(&state), &Err(failure.clone())));
+        assert!(shows_change(Some(&state), &Err(failure.clone())));
         let mut failing = state.clone();
         failing.apply(Err(failure));
-        assert!(news(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "it answers again");
-        assert!(!news(None, &Err(failing.failure.unwrap())), "it is none of this cluster");
+        assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "it answers again");
+        assert!(!shows_change(None, &Err(failing.failure.unwrap())), "it is none of this cluster");
     }
 
     #[test]
     fn healthy_cluster_skips_passes_for_at_most_two_seconds() {
-        let mut rhythm = Rhythm::new(Mono(0));
-        assert!(rhythm.due(Mono(1), false, true), "nobody knows yet whether it is calm");
-        rhythm.passed(Mono(1), true);
-        assert!(!rhythm.slept(Mono(999)) && !rhythm.due(Mono(999), false, true) && rhythm.due(Mono(999), true, true));
-        assert!(!rhythm.slept(Mono(1001)) && !rhythm.due(Mono(1001), false, true));
-        rhythm.looked(true);
-        assert!(rhythm.due(Mono(1001), false, true), "the primary was looked at last");
-        rhythm.looked(false);
-        assert!(!rhythm.due(Mono(2000), false, true) && rhythm.due(Mono(2001), false, true), "a look in vain, or none");
-        assert!(rhythm.tick_ms(false) * 3 < GAP_MS, "late ticks are no gaps");
-        rhythm.passed(Mono(1500), true);
-        assert!(rhythm.slept(Mono(2002)) && rhythm.due(Mono(2002), false, true), "the process was frozen");
-        rhythm.passed(Mono(2002), false);
-        assert_eq!((rhythm.tick_ms(false), rhythm.tick_ms(true)), (TICK_MS, TICK_URGENT_MS));
+        let mut scheduler = PassScheduler::new(Mono(0));
+        assert!(scheduler.due(Mono(1), false, true), "nobody knows yet whether it is calm");
+        scheduler.pass_ran(Mono(1), true);
+        assert!(
+            !scheduler.was_paused(Mono(999))
+                && !scheduler.due(Mono(999), false, true)
+                && scheduler.due(Mono(999), true, true)
+        );
+        assert!(!scheduler.was_paused(Mono(1001)) && !scheduler.due(Mono(1001), false, true));
+        scheduler.probed(true);
+        assert!(scheduler.due(Mono(1001), false, true), "the primary was looked at last");
+        scheduler.probed(false);
+        assert!(
+            !scheduler.due(Mono(2000), false, true) && scheduler.due(Mono(2001), false, true),
+            "a probe in vain, or none"
+        );
+        assert!(scheduler.tick_ms(false) * 3 < GAP_MS, "late ticks are no gaps");
+        scheduler.pass_ran(Mono(1500), true);
+        assert!(scheduler.was_paused(Mono(2002)) && scheduler.due(Mono(2002), false, true), "the process was frozen");
+        scheduler.pass_ran(Mono(2002), false);
+        assert_eq!((scheduler.tick_ms(false), scheduler.tick_ms(true)), (TICK_MS, TICK_URGENT_MS));
     }
 
     #[test]
     fn standby_runs_a_pass_on_each_change_and_each_tick() {
-        let rhythm = Rhythm::new(Mono(0));
-        assert!(!rhythm.due(Mono(TICK_MS - 1), false, false) && rhythm.due(Mono(TICK_MS), false, false));
-        assert!(rhythm.due(Mono(1), true, false));
+        let scheduler = PassScheduler::new(Mono(0));
+        assert!(!scheduler.due(Mono(TICK_MS - 1), false, false) && scheduler.due(Mono(TICK_MS), false, false));
+        assert!(scheduler.due(Mono(1), true, false));
     }
 
     #[test]
     fn steady_state_requires_responding_servers_and_no_failure() {
         let mut cluster = Cluster::primary_and_replicas(2);
-        let calm = |snapshot: &Snapshot| is_calm(snapshot, &analyse(snapshot, &policy()));
-        assert!(!calm(&cluster.snapshot), "nothing was looked at");
-        assert!(calm(&cluster.look()));
+        let steady = |snapshot: &Snapshot| is_steady_state(snapshot, &analyse(snapshot, &policy()));
+        assert!(!steady(&cluster.snapshot), "nothing was looked at");
+        assert!(steady(&cluster.look()));
         cluster.server("r1").observation.settings.net_timeout_s = 3600;
-        assert!(calm(&cluster.look()), "a weakness is no failure");
+        assert!(steady(&cluster.look()), "a weakness is no failure");
         cluster.server("r1").observation.channels[0].applier_running = false;
         cluster.server("r2").observation.channels[0].applier_running = false;
-        assert!(!calm(&cluster.look()));
+        assert!(!steady(&cluster.look()));
         cluster.server("r1").observation.channels[0].applier_running = true;
         cluster.fail("r2", FailureKind::Refused);
-        assert!(!calm(&cluster.look()), "nobody says so, but a server does not answer");
+        assert!(!steady(&cluster.look()), "nobody says so, but a server does not answer");
     }
 }

@@ -25,7 +25,7 @@ use baton_core::{
 };
 
 /// Longest wait for the first probe result of each server, in milliseconds.
-const LOOK_MS: u64 = 2000;
+const FIRST_PROBE_MS: u64 = 2000;
 /// Time between two steps of the recovery when no input arrives, in milliseconds.
 const TICK_MS: u64 = 10;
 
@@ -34,7 +34,7 @@ pub struct Carrier<W> {
     world: Arc<W>,
     policy: Policy,
     executor: String,
-    looks: mpsc::Receiver<(ServerAddr, Look)>,
+    probes: mpsc::Receiver<(ServerAddr, Look)>,
     watching: watch::Sender<Watching>,
     snapshot: Snapshot,
 }
@@ -47,19 +47,19 @@ impl<W> std::fmt::Debug for Carrier<W> {
 
 impl<W: World> Carrier<W> {
     /// Creates an executor without any probe results. The executor publishes its probe schedule on `watching` and
-    /// receives the results on `looks`.
+    /// receives the results on `probes`.
     pub fn new(
         world: Arc<W>,
         policy: Policy,
         executor: &str,
-        looks: mpsc::Receiver<(ServerAddr, Look)>,
+        probes: mpsc::Receiver<(ServerAddr, Look)>,
         watching: watch::Sender<Watching>,
     ) -> Self {
         let now = world.now();
         let mut snapshot = Snapshot { at: now, watching_since: now, ..Snapshot::default() };
         snapshot.adopt(policy.servers.keys());
-        let carrier = Self { world, policy, executor: executor.to_owned(), looks, watching, snapshot };
-        carrier.watch();
+        let carrier = Self { world, policy, executor: executor.to_owned(), probes, watching, snapshot };
+        carrier.publish_schedule();
         carrier
     }
 
@@ -72,7 +72,7 @@ impl<W: World> Carrier<W> {
         }
     }
 
-    fn watch(&self) {
+    fn publish_schedule(&self) {
         let wanted = watching::watching(&self.snapshot, &self.policy, true);
         self.watching.send_if_modified(|old| {
             let changed = *old != wanted;
@@ -88,8 +88,8 @@ impl<W: World> Carrier<W> {
             tokio::select! {
                 biased;
                 ended = &mut until => return ended,
-                Some((addr, look)) = self.looks.recv() => {
-                    self.snapshot.apply(&addr, look);
+                Some((addr, probe)) = self.probes.recv() => {
+                    self.snapshot.apply(&addr, probe);
                     self.discover();
                 }
             }
@@ -104,21 +104,21 @@ impl<W: World> Carrier<W> {
         for addr in discovery::found(&self.snapshot, &self.policy) {
             self.snapshot.servers.entry(addr).or_default();
         }
-        self.watch();
+        self.publish_schedule();
     }
 
-    /// Adds the servers that the record names, and waits up to `LOOK_MS` for a first probe result of every server.
-    async fn look(&mut self, record: &Recovery) {
-        let judged = record.candidates.iter().map(|candidate| &candidate.server);
-        let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(judged);
+    /// Adds the servers that the record names, and waits up to `FIRST_PROBE_MS` for a first probe result of every server.
+    async fn probe_all(&mut self, record: &Recovery) {
+        let candidates = record.candidates.iter().map(|candidate| &candidate.server);
+        let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(candidates);
         let named: BTreeSet<_> = named.chain([&record.old_primary]).cloned().collect();
         for addr in named {
             self.snapshot.servers.entry(addr).or_default();
         }
-        self.watch();
+        self.publish_schedule();
         let began = self.world.now();
-        let unseen = |snapshot: &Snapshot| snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
-        while unseen(&self.snapshot) && self.world.now().since_ms(began) < LOOK_MS {
+        let unprobed = |snapshot: &Snapshot| snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
+        while unprobed(&self.snapshot) && self.world.now().since_ms(began) < FIRST_PROBE_MS {
             let world = Arc::clone(&self.world);
             self.observe(world.sleep_ms(TICK_MS)).await;
         }
@@ -133,7 +133,7 @@ impl<W: World> Carrier<W> {
     pub async fn carry(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
         self.snapshot.primary = record.new_primary.clone().or_else(|| Some(record.old_primary.clone()));
         let claimed = self.world.now();
-        self.look(&record).await;
+        self.probe_all(&record).await;
         let machine =
             Machine::resume(record, &self.snapshot, &self.policy, &self.executor, (claimed, self.world.wall_ms()));
         let mut runner = Runner::start(Arc::clone(&self.world), machine)?;
@@ -147,12 +147,12 @@ impl<W: World> Carrier<W> {
                     }
                     runner.feed(event)?;
                 }
-                Some((addr, mut look)) = self.looks.recv() => {
-                    if let Ok(seen) = &mut look {
+                Some((addr, mut probe)) = self.probes.recv() => {
+                    if let Ok(seen) = &mut probe {
                         self.snapshot.scope.apply(&addr, seen);
                         runner.looked(&addr, seen)?;
                     }
-                    self.snapshot.apply(&addr, look);
+                    self.snapshot.apply(&addr, probe);
                     self.discover();
                 }
                 () = world.sleep_ms(TICK_MS) => {}

@@ -28,14 +28,14 @@ pub use self::channels::{Inputs, Outputs};
 use self::{
     failover::RecoveryState,
     history::Reads,
-    housekeeping::{Actions, Rest},
+    housekeeping::{Actions, Backoff},
     maintenance::{Stage, Write},
     operation::Operations,
     relocation::Relocations,
     semi_sync::SemiSyncState,
 };
 use super::{
-    calm::{GAP_MS, Rhythm, is_down, news},
+    calm::{GAP_MS, PassScheduler, all_servers_down, shows_change},
     decide::{self, Decision, Next},
     facts::{Desired, Facts, History, recorded_primary},
     outlook::Outlook,
@@ -57,12 +57,12 @@ use baton_core::{
 };
 
 /// Maximum number of queued probe results that are applied before a reconcile pass.
-const LOOKS_PER_PASS: usize = 64;
+const PROBES_PER_PASS: usize = 64;
 
 /// Result of a background task.
-enum Done {
-    /// Result of a housekeeping action on a server, with the backoff to apply afterwards.
-    Duty(ServerAddr, Rest, Result<Box<Observation>, ActionError>),
+enum Completion {
+    /// Result of an action on a server, with the backoff to apply afterwards.
+    Action(ServerAddr, Backoff, Result<Box<Observation>, ActionError>),
     /// Result of persisting the set of semi-sync replicas.
     Members(Membership, Result<(), JournalError>),
     /// Result of taking over or recreating the record of an unfinished recovery.
@@ -105,11 +105,11 @@ pub struct Cluster<W> {
     actions: Actions,
     semi_sync: SemiSyncState,
     /// Running actions and API calls, except those of the recovery's runner.
-    side: FuturesUnordered<BoxFuture<'static, Done>>,
+    background: FuturesUnordered<BoxFuture<'static, Completion>>,
 
-    rhythm: Rhythm,
+    scheduler: PassScheduler,
     /// Cached copy of the cluster state. All readers share it until the task next wakes up for another input.
-    given: Option<Arc<Picture>>,
+    cached_state: Option<Arc<Picture>>,
 }
 
 impl<W> std::fmt::Debug for Cluster<W> {
@@ -148,13 +148,13 @@ impl<W: World> Cluster<W> {
             operations: Operations::default(),
             actions: Actions::default(),
             semi_sync: SemiSyncState::default(),
-            side: FuturesUnordered::new(),
-            rhythm: Rhythm::new(now),
-            given: None,
+            background: FuturesUnordered::new(),
+            scheduler: PassScheduler::new(now),
+            cached_state: None,
         };
-        cluster.note_hold(now);
+        cluster.track_hold(now);
         cluster.restore_workload();
-        cluster.adopt_ackers();
+        cluster.adopt_semi_sync_replicas();
         cluster.remember_servers();
         cluster.adopt_servers();
         cluster
@@ -163,7 +163,7 @@ impl<W: World> Cluster<W> {
     /// Runs the task until its input channels are closed.
     pub async fn run(mut self) {
         let world = Arc::clone(&self.world);
-        let tick_ms = |own: &Self| own.rhythm.tick_ms(own.recovery.is_running());
+        let tick_ms = |task: &Self| task.scheduler.tick_ms(task.recovery.is_running());
         let mut tick = pin!(world.sleep_ms(tick_ms(&self)));
         loop {
             let step = async {
@@ -172,55 +172,57 @@ impl<W: World> Cluster<W> {
                     None => std::future::pending().await,
                 }
             };
-            let mut news = true;
+            let mut changed = true;
             tokio::select! {
                 biased;
                 event = step => self.recovery_event(event),
-                look = self.inputs.looks.recv() => match look {
-                    Some((addr, look)) => news = self.take_looks(&addr, look),
+                probe = self.inputs.looks.recv() => match probe {
+                    Some((addr, probe)) => changed = self.receive_probes(&addr, probe),
                     None => return,
                 },
-                Some(done) = self.side.next() => self.side_done(done),
-                changed = self.inputs.desired.changed() => match changed {
-                    Ok(()) => self.take_desired(),
+                Some(done) = self.background.next() => self.handle_completion(done),
+                result = self.inputs.desired.changed() => match result {
+                    Ok(()) => self.receive_desired(),
                     Err(_) => return,
                 },
                 Ok(()) = self.inputs.history.changed() => {
                     let read = self.inputs.history.borrow_and_update().clone();
-                    self.take_history(read);
-                    news = !self.is_idle_and_down();
+                    self.receive_history(read);
+                    changed = !self.is_idle_and_down();
                 }
-                () = &mut tick => news = false,
+                () = &mut tick => changed = false,
                 // Requests for the cached state neither cause a reconcile pass nor delay the tick, however many there
                 // are.
-                Some(ask) = self.inputs.asks.recv() => {
-                    self.show(ask);
+                Some(reply) = self.inputs.asks.recv() => {
+                    self.send_state(reply);
                     continue;
                 }
             }
-            self.go_on(news);
+            self.reconcile_if_due(changed);
             tick.set(world.sleep_ms(tick_ms(&self)));
         }
     }
 
-    /// Runs a reconcile pass if one is due. A cluster that was healthy at a recent pass skips it, unless `news` reports
+    /// Runs a reconcile pass if one is due. A cluster that was healthy at a recent pass skips it, unless `changed` reports
     /// a changed input.
-    fn go_on(&mut self, news: bool) {
-        self.given = None;
+    fn reconcile_if_due(&mut self, changed: bool) {
+        self.cached_state = None;
         let now = self.world.now();
         self.snapshot.at = now;
-        if self.rhythm.slept(now) && holds(Rule::GapVoids) {
+        if self.scheduler.was_paused(now) && holds(Rule::GapVoids) {
             self.snapshot.watching_since = now;
         }
-        if self.rhythm.due(now, news, self.world.leader_until().is_some()) {
+        if self.scheduler.due(now, changed, self.world.leader_until().is_some()) {
             self.pass(now);
-            self.publish(news);
+            self.publish(changed);
         }
     }
 
     /// Checks whether all servers are down, and no recovery or request is waiting for them.
     fn is_idle_and_down(&self) -> bool {
-        !self.has_unfinished_recovery() && is_down(&self.snapshot) && self.requests.first(self.snapshot.at).is_none()
+        !self.has_unfinished_recovery()
+            && all_servers_down(&self.snapshot)
+            && self.requests.first(self.snapshot.at).is_none()
     }
 
     /// Checks whether a recovery is unfinished, whichever process executes it.
@@ -229,31 +231,31 @@ impl<W: World> Cluster<W> {
     }
 
     /// Applies this probe result and any queued ones. Returns whether any of them shows a change.
-    fn take_looks(&mut self, addr: &ServerAddr, look: Look) -> bool {
-        let mut news = self.take_look(addr, look);
-        for _ in 1..LOOKS_PER_PASS {
+    fn receive_probes(&mut self, addr: &ServerAddr, probe: Look) -> bool {
+        let mut changed = self.receive_probe(addr, probe);
+        for _ in 1..PROBES_PER_PASS {
             match self.inputs.looks.try_recv() {
-                Ok((addr, look)) => news |= self.take_look(&addr, look),
+                Ok((addr, probe)) => changed |= self.receive_probe(&addr, probe),
                 Err(_) => break,
             }
         }
-        news
+        changed
     }
 
-    fn take_look(&mut self, addr: &ServerAddr, mut look: Look) -> bool {
-        if let Ok(seen) = &mut look {
+    fn receive_probe(&mut self, addr: &ServerAddr, mut probe: Look) -> bool {
+        if let Ok(seen) = &mut probe {
             self.snapshot.scope.apply(addr, seen);
         }
-        if let (Some(runner), Ok(seen)) = (self.recovery.runner_mut(), &look)
+        if let (Some(runner), Ok(seen)) = (self.recovery.runner_mut(), &probe)
             && runner.looked(addr, seen).is_err()
         {
             self.stop_recovery();
         }
-        let still_down = look.is_err() && self.is_idle_and_down();
-        let news = !still_down && news(self.snapshot.servers.get(addr), &look);
-        self.rhythm.looked(self.snapshot.primary.as_ref() == Some(addr));
-        self.fold_look(addr, look);
-        news
+        let still_down = probe.is_err() && self.is_idle_and_down();
+        let changed = !still_down && shows_change(self.snapshot.servers.get(addr), &probe);
+        self.scheduler.probed(self.snapshot.primary.as_ref() == Some(addr));
+        self.apply_probe(addr, probe);
+        changed
     }
 
     /// Runs one reconcile pass: analyzes the snapshot, publishes the status and, on the leader, starts the actions that
@@ -266,23 +268,24 @@ impl<W: World> Cluster<W> {
             self.snapshot.workload.interrupt(now);
         }
         self.rescope();
-        self.end_turn(now);
+        self.release_permit(now);
 
-        let Decision { view, next, record, outlook, put_off, calm, lost } = self.evaluate(now);
-        let calm = (calm || self.is_idle_and_down()) && record.is_none() && self.operations.idle();
-        self.rhythm.passed(now, calm && self.side.is_empty() && !self.recovery.is_claiming());
+        let Decision { view, next, record: members, outlook, put_off: postponed, calm, lost: primary_failed } =
+            self.evaluate(now);
+        let steady = (calm || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
+        self.scheduler.pass_ran(now, steady && self.background.is_empty() && !self.recovery.is_claiming());
 
         let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
         self.outputs.view.send_if_modified(|old| replace(old, Some(view)));
 
-        if let Some(runner) = self.recovery.runner_mut().filter(|_| lost) {
+        if let Some(runner) = self.recovery.runner_mut().filter(|_| primary_failed) {
             runner.lose_primary();
         }
         match until {
             None => self.stand_by(),
-            Some(_) if self.recovery.is_running() => self.refuse_others(now),
-            Some(until) => self.lead(now, until, next, outlook, put_off, record),
+            Some(_) if self.recovery.is_running() => self.refuse_during_recovery(now),
+            Some(until) => self.lead(now, until, next, outlook, postponed, members),
         }
     }
 
@@ -292,9 +295,12 @@ impl<W: World> Cluster<W> {
         let facts = Facts {
             desired: &self.desired,
             history: &self.history,
-            request: self.to_answer(now),
+            request: self.next_request(now),
             epoch: self.epoch(),
-            opening: self.operations.opening(now).is_some_and(|asked| self.snapshot.primary.as_ref() == Some(asked)),
+            opening: self
+                .operations
+                .primary_to_reopen(now)
+                .is_some_and(|asked| self.snapshot.primary.as_ref() == Some(asked)),
             recovering: self.recovery.runner().map(|runner| runner.record()),
             relocations: &relocations,
             readers: readers.as_ref(),
@@ -326,16 +332,16 @@ impl<W: World> Cluster<W> {
         self.relocate(now, until, &outlook);
         // 2. A recovery or the answer to a request, and otherwise housekeeping. Fencing an old primary must not wait
         //    for a repair or an operation on the same server.
-        self.act(now, until, next);
+        self.execute_next(now, until, next);
         // 3. A switchover that cannot start yet moves to the end of the queue, so that step 6 sees the next request.
         if let Some(checked) = postponed {
-            self.put_off(now, *checked);
+            self.postpone_switchover(now, *checked);
         }
         // 4. Repairs, the least urgent automatic actions, get the servers that are still free.
         self.repair(now, until, outlook.free, outlook.repairs);
         // 5. Semi-sync membership. The set was planned before steps 1 to 4. Writing it after them keeps every replica
         //    on which they have started to enable semi-sync.
-        self.note_members(now, members);
+        self.update_members(now, members);
         // 6. Operations that users request come last, so that they never delay an automatic action of this pass.
         self.operate(now, until, may_operate);
     }
@@ -344,12 +350,12 @@ impl<W: World> Cluster<W> {
     /// replicas.
     fn stand_by(&mut self) {
         self.relocations.driver.stage = Stage::Idle;
-        self.operations.leave();
+        self.operations.abandon();
         self.snapshot.ledger.written = None;
     }
 
     /// Answers a request, starts or resumes a recovery, or starts housekeeping actions.
-    fn act(&mut self, now: Mono, until: Mono, next: Next) {
+    fn execute_next(&mut self, now: Mono, until: Mono, next: Next) {
         match next {
             _ if self.recovery.is_claiming() => {}
             Next::Answer(answer) => self.answer(now, answer),
@@ -357,34 +363,34 @@ impl<W: World> Cluster<W> {
             Next::Resume(record) => self.resume(now, record),
             // Making a read-only primary writable has its own cooldown. It is a different remedy, so the backoff after
             // a failed failover does not apply.
-            Next::Reopen(analysis) if self.ackers_are_sure(now) => self.begin_in_turn(now, &analysis),
+            Next::Reopen(analysis) if self.confirm_semi_sync_replicas(now) => self.begin_with_permit(now, &analysis),
             Next::Reopen(_) => {}
             // The old primary may return at any moment, so protective actions run even during the backoff. A replica
             // must be detached before it receives errant transactions, and the old primary must be fenced before it
             // accepts writes.
-            Next::Duties(mut duties) if now < self.recovery.rest_until => {
+            Next::Duties(mut duties) if now < self.recovery.failover_not_before => {
                 let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
                 duties.retain(|duty| protects(&duty.action) || housekeeping::moves_workload(&duty.action));
-                self.begin_duties(now, until, duties);
+                self.start_housekeeping(now, until, duties);
             }
-            _ if now < self.recovery.rest_until => {}
-            Next::Failover(analysis) => self.begin_in_turn(now, &analysis),
-            Next::Duties(duties) => self.begin_duties(now, until, duties),
+            _ if now < self.recovery.failover_not_before => {}
+            Next::Failover(analysis) => self.begin_with_permit(now, &analysis),
+            Next::Duties(duties) => self.start_housekeeping(now, until, duties),
         }
     }
 
-    fn side_done(&mut self, done: Done) {
+    fn handle_completion(&mut self, done: Completion) {
         let now = self.world.now();
         match done {
-            Done::Members(to, result) => self.members_written(to, result),
-            Done::Duty(addr, rest, result) => self.duty_done(now, &addr, rest, result),
-            Done::Claim(result) => self.claim_finished(now, result),
-            Done::Read(epoch, result) => self.has_read(now, epoch, result),
-            Done::Refused(request, reason, result) => self.refused(&request, &reason, result),
-            Done::Checked(request, result) => self.checked(&request, *result),
-            Done::Relocation(write, result) => self.relocation_persisted(now, write, result),
-            Done::RelocationClaim(result) => self.relocation_claimed(now, result),
-            Done::Operation(result) => self.operation_persisted(now, result),
+            Completion::Members(to, result) => self.members_written(to, result),
+            Completion::Action(addr, rest, result) => self.action_finished(now, &addr, rest, result),
+            Completion::Claim(result) => self.claim_finished(now, result),
+            Completion::Read(epoch, result) => self.records_read(now, epoch, result),
+            Completion::Refused(request, reason, result) => self.refusal_persisted(&request, &reason, result),
+            Completion::Checked(request, result) => self.checks_persisted(&request, *result),
+            Completion::Relocation(write, result) => self.relocation_persisted(now, write, result),
+            Completion::RelocationClaim(result) => self.relocation_claimed(now, result),
+            Completion::Operation(result) => self.operation_persisted(now, result),
         }
     }
 }

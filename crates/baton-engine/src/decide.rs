@@ -2,7 +2,7 @@
 //! analysis, failover readiness, cooldown and housekeeping. Like `baton_core`, it performs no I/O.
 
 use super::{
-    calm::is_calm,
+    calm::is_steady_state,
     facts::{Facts, History},
     outlook::{Outlook, outlook},
     view::{explain, view},
@@ -74,14 +74,15 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let promoted = facts.recovering.and_then(|record| record.new_primary.as_ref());
     analyses.retain(|analysis| Some(&analysis.server) != promoted);
     let failing = analyses.iter().find(|analysis| analysis.calls_for_failover());
-    let failing = failing.map(|it| throttle::Failing { server: &it.server, sign: sign(snapshot, it) });
+    let failing =
+        failing.map(|analysis| throttle::Failing { server: &analysis.server, sign: sign(snapshot, analysis) });
     let history = &facts.history;
     let blocked = throttle::blocked(&history.past, history.last.as_ref(), policy.failover.block_ms, failing);
     let primary = snapshot.primary.as_ref();
     let readiness = readiness::assess(snapshot, primary, policy, blocked.as_deref());
     let reopening = reopen::find(snapshot, policy, &analyses, &facts.history.past, facts.opening);
-    let asked = facts.request.filter(|_| facts.history.unfinished.is_none());
-    let answer = asked.map(|(asked, open_ms)| request::answer(asked, open_ms, snapshot, policy, &analyses));
+    let request = facts.request.filter(|_| facts.history.unfinished.is_none());
+    let answer = request.map(|(request, open_ms)| request::answer(request, open_ms, snapshot, policy, &analyses));
     let (answer, put_off) = match answer {
         Some(Answer::PutOff(checked)) => (None, Some(checked)),
         answer => (answer.filter(|answer| *answer != Answer::Wait), None),
@@ -90,8 +91,8 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
         Some(answer) => Next::Answer(answer),
         None => next(snapshot, facts, &analyses, &readiness, reopening.as_ref()),
     };
-    let rests = matches!(&next, Next::Duties(duties) if duties.is_empty());
-    let calm = rests && facts.recovering.is_none() && is_calm(snapshot, &analyses);
+    let no_action = matches!(&next, Next::Duties(duties) if duties.is_empty());
+    let calm = no_action && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
     let failing = analyses.iter().any(|analysis| analysis.calls_for_failover());
     let urgent = !matches!(next, Next::Duties(_)) || failing || facts.history.unfinished.is_some();
     let urgent = urgent || snapshot.other_owner().is_some();
@@ -168,8 +169,9 @@ pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
     let found = Topology::of(snapshot).primary.or_else(|| known.clone());
     let (Some(new), Some(old)) = (&known, &found) else { return found };
     let newest = history.last.as_ref().filter(|last| last.phase.promoted());
-    let by_newest = newest.is_some_and(|last| last.old_primary == *old && last.new_primary.as_ref() == Some(new));
-    let replaced = by_newest || history.replaced(old) && !took_part(snapshot, old, new, newest);
+    let replaced_by_newest =
+        newest.is_some_and(|last| last.old_primary == *old && last.new_primary.as_ref() == Some(new));
+    let replaced = replaced_by_newest || history.replaced(old) && !took_part_in_epoch(snapshot, old, new, newest);
     let answering = snapshot.servers.get(new).and_then(|state| state.answering());
     let follows = |seen: &Observation| seen.channels.iter().any(|channel| snapshot.source_of(channel) == Some(old));
     let stays = replaced && !answering.is_some_and(follows) && holds(Rule::ReplacedStays);
@@ -181,7 +183,7 @@ pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
 ///
 /// This is the case if `old` has any transaction that originated on `new`. If `new` was never probed, `old` must have
 /// the GTID set that `new` had at its promotion.
-fn took_part(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, last: Option<&Recovery>) -> bool {
+fn took_part_in_epoch(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, last: Option<&Recovery>) -> bool {
     let Some(has) = snapshot.last(old).map(|seen| &seen.executed) else { return false };
     match snapshot.last(new) {
         Some(seen) if seen.identity.version.flavor == Flavor::MySql => {

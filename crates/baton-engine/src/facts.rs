@@ -214,8 +214,8 @@ mod tests {
     fn wall_clock_jump_does_not_age_a_record() {
         let read = |age_ms| History { past: vec![Past { age_ms, ..past(Phase::Succeeded) }], ..History::default() };
         let mut history = read(5000);
-        for (clock_says, is) in [(3_605_500, 5500), (6000, 6000), (3_606_500, 6500), (0, 0)] {
-            history.renew(read(clock_says), 500);
+        for (wall_age_ms, is) in [(3_605_500, 5500), (6000, 6000), (3_606_500, 6500), (0, 0)] {
+            history.renew(read(wall_age_ms), 500);
             assert_eq!(history.past, read(is).past);
         }
     }

@@ -25,7 +25,7 @@ use baton_core::{
 };
 
 /// Cluster state before and after the simulated failure.
-struct Scene<'a> {
+struct WhatIf<'a> {
     picture: &'a Picture,
     view: &'a ClusterView,
     server: &'a ServerAddr,
@@ -46,8 +46,8 @@ pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String>
     let known = (view.epoch, view.readers.as_ref());
     let (after, decided) = decided(&picture.policy, &picture.history, known, death::after(&picture.snapshot, server));
     let analyses = analyse(&after, &picture.policy);
-    let scene = Scene { picture, view, server, after, decided, analyses };
-    let nothing = Prognosis {
+    let what_if = WhatIf { picture, view, server, after, decided, analyses };
+    let base = Prognosis {
         server: server.clone(),
         role,
         does: Deed::Nothing,
@@ -55,7 +55,7 @@ pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String>
         message: String::new(),
         would_promote: None,
         lost: None,
-        analyses: scene.news(),
+        analyses: what_if.new_analyses(),
         candidates: Vec::new(),
         replicas: Vec::new(),
         hooks: Vec::new(),
@@ -63,8 +63,8 @@ pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String>
         notes: Vec::new(),
     };
     Ok(match picture.snapshot.primary.as_ref() == Some(server) {
-        true => scene.of_primary(&nothing),
-        false => scene.of_another(&nothing),
+        true => what_if.primary_fails(&base),
+        false => what_if.replica_fails(&base),
     })
 }
 
@@ -93,66 +93,72 @@ pub fn decided(
     (snapshot, decision)
 }
 
-impl Scene<'_> {
+impl WhatIf<'_> {
     /// Returns the analyses that the failure would add.
-    fn news(&self) -> Vec<Finding> {
+    fn new_analyses(&self) -> Vec<Finding> {
         let before = analyse(&self.picture.snapshot, &self.picture.policy);
-        let new = |it: &&Analysis| !before.iter().any(|old| old.code == it.code && old.server == it.server);
-        let found = |it: &Analysis| Finding {
-            code: it.code.name().to_owned(),
-            server: it.server.clone(),
-            message: it.code.description().to_owned(),
+        let new =
+            |analysis: &&Analysis| !before.iter().any(|old| old.code == analysis.code && old.server == analysis.server);
+        let found = |analysis: &Analysis| Finding {
+            code: analysis.code.name().to_owned(),
+            server: analysis.server.clone(),
+            message: analysis.code.description().to_owned(),
         };
         self.analyses.iter().filter(new).map(found).collect()
     }
 
-    fn of_primary(&self, nothing: &Prognosis) -> Prognosis {
+    fn primary_fails(&self, base: &Prognosis) -> Prognosis {
         let readiness = &self.decided.view.readiness;
-        let told = |reason: &str, message: String| Prognosis {
+        let predict = |reason: &str, message: String| Prognosis {
             reason: reason.to_owned(),
             message,
             candidates: readiness.candidates.clone(),
-            notes: self.lacking(),
-            ..nothing.clone()
+            notes: self.privilege_notes(),
+            ..base.clone()
         };
-        if let Some(message) = self.under_way() {
-            return told("Recovering", message);
+        if let Some(message) = self.running_recovery() {
+            return predict("Recovering", message);
         }
         let analysis = match &self.decided.next {
-            _ if !readiness.begins() => return told(readiness.reason, readiness.message.clone()),
+            _ if !readiness.begins() => return predict(readiness.reason, readiness.message.clone()),
             Next::Failover(analysis) => analysis,
-            _ => return told("NotProven", self.doubts()),
+            _ => return predict("NotProven", self.missing_evidence()),
         };
         let (policy, epoch) = (&self.picture.policy, self.view.epoch.next());
-        match rehearsal::promotes(&self.after, policy, cause(analysis), epoch) {
+        match rehearsal::predict_promotion(&self.after, policy, cause(analysis), epoch) {
             Ok((promoted, set)) => Prognosis {
                 does: Deed::FailsOver,
                 lost: readiness.lost().map(str::to_owned),
-                replicas: self.followers(&promoted, &set),
+                replicas: self.replica_outcomes(&promoted, &set),
                 hooks: self.hooks(Part::Primary, analysis),
-                notes: self.lacking().into_iter().chain(self.if_silent()).collect(),
+                notes: self.privilege_notes().into_iter().chain(self.cooldown_note()).collect(),
                 would_promote: Some(promoted),
-                ..told(readiness.reason, readiness.message.clone())
+                ..predict(readiness.reason, readiness.message.clone())
             },
-            Err(reason) => told("Waits", format!("a failover would begin, and wait with nobody to write to; {reason}")),
+            Err(reason) => {
+                predict("Waits", format!("a failover would begin, and wait with nobody to write to; {reason}"))
+            }
         }
     }
 
-    fn under_way(&self) -> Option<String> {
+    fn running_recovery(&self) -> Option<String> {
         let busy = self.view.recovering.is_some() || self.picture.history.unfinished.is_some();
         busy.then(|| "another recovery is under way: nothing is begun before it has ended".to_owned())
     }
 
     /// Explains why the failure would not trigger a failover.
-    fn doubts(&self) -> String {
-        let about = self.analyses.iter().find(|it| it.server == *self.server);
-        let saw = about.into_iter().flat_map(|it| &it.evidence).map(|seen| format!("{} {}", seen.server, seen.saw));
+    fn missing_evidence(&self) -> String {
+        let about = self.analyses.iter().find(|analysis| analysis.server == *self.server);
+        let saw = about
+            .into_iter()
+            .flat_map(|analysis| &analysis.evidence)
+            .map(|seen| format!("{} {}", seen.server, seen.saw));
         let saw: Vec<_> = saw.collect();
         if saw.is_empty() { "nothing would prove its death".to_owned() } else { saw.join("; ") }
     }
 
     /// Predicts what would happen to each replica of the primary, except the promoted one.
-    fn followers(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
+    fn replica_outcomes(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
         let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
             _ if let Some(reason) = self.picture.policy.rests(addr) => format!("is left alone: {reason}"),
@@ -175,48 +181,53 @@ impl Scene<'_> {
 
     /// Returns a note if the cooldown would block a failover of an unresponsive host. An unresponsive host may only be
     /// partitioned, whereas a refused connection proves that the process ended.
-    fn if_silent(&self) -> Option<String> {
+    fn cooldown_note(&self) -> Option<String> {
         let now = &self.view.readiness;
         let message = &now.message;
         Reason::Blocked.is(now.reason).then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
     }
 
     /// Returns a note for each server where missing privileges may make a recovery step fail.
-    fn lacking(&self) -> Vec<String> {
-        let lacking = self.analyses.iter().filter(|it| it.code == Code::MissingRights);
-        let told = |it: &Analysis| {
-            let saw: Vec<_> = it.evidence.iter().map(|seen| seen.saw.as_str()).collect();
-            format!("steps on {} may be refused: it {}", it.server, saw.join("; "))
+    fn privilege_notes(&self) -> Vec<String> {
+        let lacking = self.analyses.iter().filter(|analysis| analysis.code == Code::MissingRights);
+        let note = |analysis: &Analysis| {
+            let saw: Vec<_> = analysis.evidence.iter().map(|seen| seen.saw.as_str()).collect();
+            format!("steps on {} may be refused: it {}", analysis.server, saw.join("; "))
         };
-        lacking.map(told).collect()
+        lacking.map(note).collect()
     }
 
-    fn of_another(&self, nothing: &Prognosis) -> Prognosis {
+    fn replica_fails(&self, base: &Prognosis) -> Prognosis {
         let outlook = &self.decided.outlook;
         let begun = outlook.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
         let primary = self.after.primary.as_ref();
-        let stays = primary.map_or("no primary is known".to_owned(), |primary| format!("{primary} stays the primary"));
-        let nothing = Prognosis { notes: self.consequences(), ..nothing.clone() };
-        let told = |reason: &str, message: String| Prognosis { reason: reason.to_owned(), message, ..nothing.clone() };
+        let primary_unchanged =
+            primary.map_or("no primary is known".to_owned(), |primary| format!("{primary} stays the primary"));
+        let base = Prognosis { notes: self.consequences(), ..base.clone() };
+        let predict = |reason: &str, message: String| Prognosis { reason: reason.to_owned(), message, ..base.clone() };
         match begun {
-            _ if let Some(message) = self.under_way() => told("Recovering", message),
+            _ if let Some(message) = self.running_recovery() => predict("Recovering", message),
             Some((analysis, plan)) if outlook.free => Prognosis {
                 does: Deed::MovesReplicas,
-                replicas: plan.orphans.iter().map(moved).collect(),
+                replicas: plan.orphans.iter().map(relocation_outcome).collect(),
                 hooks: self.hooks(Part::IntermediatePrimary, analysis),
-                ..told("Ready", format!("{stays}; the replicas of {} get another source", self.server))
+                ..predict("Ready", format!("{primary_unchanged}; the replicas of {} get another source", self.server))
             },
-            Some(_) if self.picture.policy.paused => told(Reason::Paused.name(), "the cluster is paused".to_owned()),
-            Some(_) => told("Busy", "there is something more urgent: its replicas wait".to_owned()),
+            Some(_) if self.picture.policy.paused => predict(Reason::Paused.name(), "the cluster is paused".to_owned()),
+            Some(_) => predict("Busy", "there is something more urgent: its replicas wait".to_owned()),
             None => match outlook.reasons.get(self.server) {
-                Some(reason) => told("HeldBack", format!("{stays}; {reason}")),
+                Some(reason) => predict("HeldBack", format!("{primary_unchanged}; {reason}")),
                 None if outlook.lost.contains(self.server) => match &outlook.begin {
-                    Some((first, _)) => {
-                        told("Busy", format!("{stays}; the replicas of {} are moved first", first.server))
-                    }
-                    None => told("HeldBack", format!("{stays}; none of its replicas can follow another server")),
+                    Some((first, _)) => predict(
+                        "Busy",
+                        format!("{primary_unchanged}; the replicas of {} are moved first", first.server),
+                    ),
+                    None => predict(
+                        "HeldBack",
+                        format!("{primary_unchanged}; none of its replicas can follow another server"),
+                    ),
                 },
-                None => told(Reason::NothingToDo.name(), stays),
+                None => predict(Reason::NothingToDo.name(), primary_unchanged),
             },
         }
     }
@@ -224,26 +235,26 @@ impl Scene<'_> {
     /// Describes how the server's failure would change durability, failover readiness and read routing.
     fn consequences(&self) -> Vec<String> {
         let (before, after) = (self.view, &self.decided.view);
-        let mut told = Vec::new();
+        let mut notes = Vec::new();
         if before.durable != after.durable {
-            told.push(format!("of what is acknowledged then: {}", after.durable.message));
+            notes.push(format!("of what is acknowledged then: {}", after.durable.message));
         }
-        let promise = |view: &ClusterView| (view.readiness.ready, view.readiness.would_promote.clone());
-        if promise(before) != promise(after) {
-            told.push(format!("if the primary died after it: {}", after.readiness.message));
+        let readiness = |view: &ClusterView| (view.readiness.ready, view.readiness.would_promote.clone());
+        if readiness(before) != readiness(after) {
+            notes.push(format!("if the primary died after it: {}", after.readiness.message));
         }
         let reads =
             |readers: &Option<BTreeSet<ServerAddr>>| readers.as_ref().is_some_and(|all| all.contains(self.server));
         if reads(&before.readers) && !reads(&after.readers) {
             let left: Vec<_> = after.readers.iter().flatten().map(ToString::to_string).collect();
             let left = if left.is_empty() { "nobody".to_owned() } else { left.join(", ") };
-            told.push(format!("clients that read are led to {left}"));
+            notes.push(format!("clients that read are led to {left}"));
         }
-        told
+        notes
     }
 }
 
-fn moved((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
+fn relocation_outcome((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
     let fate = match fate {
         relocation::Fate::Moves(source) => format!("follows {source}"),
         relocation::Fate::Waits(reason) => format!("is moved after that: {reason}"),

@@ -45,8 +45,8 @@ impl Picture {
     /// maintenance, and all replicas below them are excluded.
     #[must_use]
     pub fn worst_lag(&self) -> Option<u64> {
-        let meant = meant_to_lag(self);
-        let servers = self.snapshot.servers.iter().filter(|(addr, _)| !meant.contains(addr));
+        let expected = expected_to_lag(self);
+        let servers = self.snapshot.servers.iter().filter(|(addr, _)| !expected.contains(addr));
         let replicas = servers.filter_map(|(_, state)| state.answering()).filter(|seen| !seen.channels.is_empty());
         replicas.filter_map(lag_s).max()
     }
@@ -54,13 +54,13 @@ impl Picture {
 
 /// Returns the replicas that are expected to lag: delayed replicas, replicas under maintenance, and all replicas below
 /// them. Lag is measured from the commit on the primary, so a replica inherits the lag of its source.
-fn meant_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
+fn expected_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
     let maintenance = &picture.policy.maintenance;
-    let meant = |addr: &ServerAddr, seen: &Observation| {
+    let expected = |addr: &ServerAddr, seen: &Observation| {
         seen.channels.iter().any(|channel| channel.delay_s > 0 || maintenance.contains(addr))
     };
     let servers = picture.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
-    let mut open: Vec<_> = servers.filter(|(addr, seen)| meant(addr, seen)).map(|(addr, _)| addr).collect();
+    let mut open: Vec<_> = servers.filter(|(addr, seen)| expected(addr, seen)).map(|(addr, _)| addr).collect();
     let mut found = BTreeSet::new();
     while let Some(addr) = open.pop() {
         if found.insert(addr) {
@@ -105,10 +105,10 @@ mod tests {
         cluster.server("r1").observation.channels[0].delay_s = 3600;
         cluster.server("r3").observation.channels[0].seconds_behind = Some(7);
         cluster.follow("p", "r3");
-        for (resting, worst) in [("r2", 7), ("r3", 700)] {
-            policy.maintenance = [addr(resting)].into();
+        for (maintained, worst) in [("r2", 7), ("r3", 700)] {
+            policy.maintenance = [addr(maintained)].into();
             let picture = Picture::new(cluster.look(), policy.clone(), History::default(), None);
-            assert_eq!(picture.worst_lag(), Some(worst), "{resting} is under maintenance");
+            assert_eq!(picture.worst_lag(), Some(worst), "{maintained} is under maintenance");
         }
     }
 }

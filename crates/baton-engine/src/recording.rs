@@ -48,7 +48,7 @@ pub enum Unplayable {
 
 /// The fields that all format versions share.
 #[derive(Deserialize)]
-struct Head {
+struct Header {
     format: u32,
 }
 
@@ -77,7 +77,7 @@ impl Recording {
     /// # Errors
     /// [`Unplayable`] if the text is not a recording in the supported format.
     pub fn read(text: &str) -> Result<Self, Unplayable> {
-        match serde_json::from_str::<Head>(text)?.format {
+        match serde_json::from_str::<Header>(text)?.format {
             FORMAT => Ok(serde_json::from_str(text)?),
             other => Err(Unplayable::Newer(other)),
         }
@@ -87,7 +87,7 @@ impl Recording {
     #[must_use]
     pub fn play(&self) -> Vec<String> {
         let known = (self.epoch, self.readers.as_ref());
-        told(&decided(&self.policy, &self.history, known, self.snapshot.clone()).1)
+        render(&decided(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
 
     /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
@@ -109,14 +109,14 @@ fn without_explanation(line: &str) -> Vec<&str> {
 }
 
 /// Renders a decision as lines of text. Equal decisions give equal text.
-fn told(decision: &Decision) -> Vec<String> {
+fn render(decision: &Decision) -> Vec<String> {
     let Decision { view, next, outlook, .. } = decision;
     let primary = view.primary.as_ref().map_or("nobody".to_owned(), ToString::to_string);
     let mut lines = vec![format!("the primary is {primary}")];
     lines.extend(view.analyses.iter().map(|found| format!("{} of {}", found.code, found.server)));
     lines.push(format!("failover: {}: {}", view.readiness.reason, view.readiness.message));
-    let judged = view.readiness.candidates.iter();
-    lines.extend(judged.map(|one| format!("candidate {}: {:?}: {}", one.server, one.verdict, one.reason)));
+    let candidates = view.readiness.candidates.iter();
+    lines.extend(candidates.map(|one| format!("candidate {}: {:?}: {}", one.server, one.verdict, one.reason)));
     match next {
         Next::Resume(record) => lines.push(format!("does: goes on with {record}")),
         Next::Answer(_) => lines.push("does: answers a request".to_owned()),
@@ -152,17 +152,17 @@ mod tests {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         cluster.look();
-        let well = recording(&cluster);
+        let healthy = recording(&cluster);
         cluster.fail("p", FailureKind::Refused);
         ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
         cluster.look();
         cluster.look();
         let dead = recording(&cluster);
-        for made in [&well, &dead] {
+        for made in [&healthy, &dead] {
             let read = Recording::read(&serde_json::to_string(made).unwrap()).unwrap();
             assert_eq!((read.snapshot.clone(), read.play()), (made.snapshot.clone(), made.decided.clone()));
         }
-        assert!(!well.decided.iter().any(|line| line.starts_with("does: ")), "{:?}", well.decided);
+        assert!(!healthy.decided.iter().any(|line| line.starts_with("does: ")), "{:?}", healthy.decided);
         assert!(dead.decided.contains(&"does: fails over, for DeadPrimary".to_owned()), "{:?}", dead.decided);
         let mut other = dead;
         other.policy.maintenance.insert(addr("r1"));

@@ -29,11 +29,11 @@ use baton_core::{
 pub struct Runner<W> {
     world: Arc<W>,
     machine: Machine,
-    flight: FuturesUnordered<BoxFuture<'static, Event>>,
+    in_flight: FuturesUnordered<BoxFuture<'static, Event>>,
     saving: bool,
     save_again: bool,
     /// Whether to hand the record to its Job as soon as no write of the record is in flight.
-    leave: bool,
+    delegate_pending: bool,
     /// Whether another process has become the record's executor, or the record was deleted.
     replaced: Arc<AtomicBool>,
     /// Whether the recovery could not begin because its record name or epoch was already taken.
@@ -46,7 +46,7 @@ impl<W> std::fmt::Debug for Runner<W> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Runner")
             .field("phase", &self.machine.record().phase)
-            .field("in_flight", &self.flight.len())
+            .field("in_flight", &self.in_flight.len())
             .finish()
     }
 }
@@ -65,10 +65,10 @@ impl<W: World> Runner<W> {
         let mut runner = Self {
             world,
             machine,
-            flight: FuturesUnordered::new(),
+            in_flight: FuturesUnordered::new(),
             saving: false,
             save_again: false,
-            leave: false,
+            delegate_pending: false,
             replaced: Arc::default(),
             taken: Arc::default(),
             forbidden: Arc::default(),
@@ -134,7 +134,7 @@ impl<W: World> Runner<W> {
 
     /// Returns whether the state machine has finished and no effect is still running.
     pub fn finished(&self) -> bool {
-        self.machine.finished() && self.flight.is_empty()
+        self.machine.finished() && self.in_flight.is_empty()
     }
 
     /// Passes a probe result to the state machine.
@@ -149,7 +149,7 @@ impl<W: World> Runner<W> {
 
     /// Waits for the next running effect to complete. Never returns while no effect is running.
     pub async fn next(&mut self) -> Event {
-        match self.flight.next().await {
+        match self.in_flight.next().await {
             Some(event) => event,
             None => pending().await,
         }
@@ -170,22 +170,22 @@ impl<W: World> Runner<W> {
             self.saving = false;
         }
         let effects = self.machine.step(Gate { now, leader_until }, event);
-        let sure_ms = leader_until.since_ms(now);
+        let lease_left_ms = leader_until.since_ms(now);
         for effect in effects {
-            self.perform(effect, sure_ms);
+            self.perform(effect, lease_left_ms);
         }
         if self.save_again && !self.saving {
             self.save();
         }
-        if self.leave && !self.saving {
-            self.leave();
+        if self.delegate_pending && !self.saving {
+            self.delegate();
         }
         Ok(())
     }
 
-    /// Starts one effect. `sure_ms` is the time for which leadership is still guaranteed. No statement is sent to a
+    /// Starts one effect. `lease_left_ms` is the time for which leadership is still guaranteed. No statement is sent to a
     /// server after that time, so a process that was paused cannot interfere with the next leader when it resumes.
-    fn perform(&mut self, effect: Effect, sure_ms: u64) {
+    fn perform(&mut self, effect: Effect, lease_left_ms: u64) {
         let world = Arc::clone(&self.world);
         match effect {
             Effect::Begin => {
@@ -200,21 +200,21 @@ impl<W: World> Runner<W> {
                         result => Event::Begun(result.map_err(|error| error.to_string())),
                     }
                 };
-                self.flight.push(begin.boxed());
+                self.in_flight.push(begin.boxed());
             }
             Effect::Save => self.save(),
             Effect::StartJob => {
                 let record = self.machine.record().clone();
                 let start = async move { Event::JobStarted(world.start_job(&record).await) };
-                self.flight.push(start.boxed());
+                self.in_flight.push(start.boxed());
             }
-            Effect::Leave => self.leave = true,
+            Effect::Leave => self.delegate_pending = true,
             Effect::Route(target) => {
                 let route = async move {
                     let result = world.route(target.as_ref()).await.map_err(|error| error.to_string());
                     Event::Routed(target, result)
                 };
-                self.flight.push(route.boxed());
+                self.in_flight.push(route.boxed());
             }
             Effect::Act(server, action, budget_ms) => {
                 let decided = world.now();
@@ -222,18 +222,18 @@ impl<W: World> Runner<W> {
                     // If the process was paused between the decision and the first statement, deduct that time from the
                     // timeout.
                     let late_ms = world.now().since_ms(decided);
-                    let action = begun_late(action, late_ms);
-                    let result = world.act(&server, action, budget_ms.min(sure_ms).saturating_sub(late_ms)).await;
+                    let action = deduct_delay(action, late_ms);
+                    let result = world.act(&server, action, budget_ms.min(lease_left_ms).saturating_sub(late_ms)).await;
                     Event::Acted(server, result)
                 };
-                self.flight.push(act.boxed());
+                self.in_flight.push(act.boxed());
             }
             Effect::Finish => {}
         }
     }
 
-    fn leave(&mut self) {
-        self.leave = false;
+    fn delegate(&mut self) {
+        self.delegate_pending = false;
         let (world, record) = (Arc::clone(&self.world), self.machine.record().clone());
         let replaced = Arc::clone(&self.replaced);
         let leave = async move {
@@ -241,7 +241,7 @@ impl<W: World> Runner<W> {
             replaced.fetch_or(matches!(result, Err(JournalError::Lost(_))), Ordering::Relaxed);
             Event::Left(result.map_err(|error| error.to_string()))
         };
-        self.flight.push(leave.boxed());
+        self.in_flight.push(leave.boxed());
     }
 
     /// Writes the record, with only one write in flight at a time. The next write includes any changes made in the
@@ -260,13 +260,13 @@ impl<W: World> Runner<W> {
             let result = result.map_err(|error| error.to_string());
             Event::Saved(record.stored(), result)
         };
-        self.flight.push(save.boxed());
+        self.in_flight.push(save.boxed());
     }
 }
 
 /// Adjusts an action that starts `late_ms` after it was decided. The validity of a promotion lock is shortened, so that
 /// it does not outlast leadership.
-fn begun_late(action: Action, late_ms: u64) -> Action {
+fn deduct_delay(action: Action, late_ms: u64) -> Action {
     match action {
         Action::Claim { epoch, valid_ms } => Action::Claim { epoch, valid_ms: valid_ms.saturating_sub(late_ms) },
         other => other,
@@ -360,7 +360,7 @@ mod tests {
             let begun = runner.next().await;
             runner.feed(begun).unwrap();
             world.now.store(frozen_ms, Ordering::Relaxed);
-            while runner.flight.next().await.is_some() {}
+            while runner.in_flight.next().await.is_some() {}
             let budgets = world.budgets.lock().unwrap().clone();
             assert!(!budgets.is_empty() && budgets.iter().all(|left| (*left == 0) == all_late), "{budgets:?}");
         }
@@ -369,8 +369,8 @@ mod tests {
     #[test]
     fn delayed_promotion_lock_has_a_shorter_validity() {
         let claim = |valid_ms| Action::Claim { epoch: Epoch(7), valid_ms };
-        assert_eq!(begun_late(claim(1500), 600), claim(900));
-        assert_eq!(begun_late(claim(500), 600), claim(0), "the server refuses it");
-        assert_eq!(begun_late(Action::StopReceiver, 600), Action::StopReceiver);
+        assert_eq!(deduct_delay(claim(1500), 600), claim(900));
+        assert_eq!(deduct_delay(claim(500), 600), claim(0), "the server refuses it");
+        assert_eq!(deduct_delay(Action::StopReceiver, 600), Action::StopReceiver);
     }
 }

@@ -22,13 +22,13 @@ const STEP_MS: u64 = 20;
 /// Number of steps after which the failover counts as blocked. This equals ten simulated seconds.
 const STEPS_MAX: usize = 500;
 /// Remaining leadership time that the state machine is given at every step, in milliseconds.
-const SURE_MS: u64 = 2000;
+const LEASE_LEFT_MS: u64 = 2000;
 
 /// Returns the server that a failover on this snapshot would promote, and the GTID set that it would have by then.
 ///
 /// # Errors
 /// Returns a description of what the failover would wait for.
-pub(super) fn promotes(
+pub(super) fn predict_promotion(
     snapshot: &Snapshot,
     policy: &Policy,
     cause: Cause,
@@ -37,7 +37,7 @@ pub(super) fn promotes(
     let answering =
         snapshot.servers.iter().filter_map(|(addr, state)| Some((addr.clone(), state.answering()?.clone())));
     let mut servers: BTreeMap<_, _> = answering.collect();
-    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(SURE_MS) };
+    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(LEASE_LEFT_MS) };
     let mut now = snapshot.at;
     let mut machine = Machine::new(snapshot, policy, cause, epoch, "rehearsal", now);
     let mut due: VecDeque<_> = machine.step(gate(now), Event::Start).into();

@@ -14,35 +14,35 @@ use baton_core::{
 /// Backoff after an answer to a request could not be written, in milliseconds.
 const RETRY_MS: u64 = 1000;
 /// Grace period for checking a switchover, for example after its target was moved, in milliseconds.
-const MOMENT_MS: u64 = 3000;
+const GRACE_MS: u64 = 3000;
 
 /// Open requests as last read, each with this process's progress on it.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    open: Vec<Open>,
+    open: Vec<OpenRequest>,
     not_before: Mono,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenRequest {
     request: Request,
     since: Mono,
     /// Whether the request is being answered, or was answered and reads do not show that yet.
     taken: bool,
     /// Time at which the request was last deferred because it could not start yet.
-    put_off: Mono,
+    postponed_at: Mono,
     /// Names of the failed checks that were already reported. A check that fails intermittently is reported only once.
-    told: BTreeSet<&'static str>,
+    reported: BTreeSet<&'static str>,
 }
 
-impl Open {
+impl OpenRequest {
     fn new(request: Request, since: Mono) -> Self {
-        Self { request, since, taken: false, put_off: Mono::default(), told: BTreeSet::new() }
+        Self { request, since, taken: false, postponed_at: Mono::default(), reported: BTreeSet::new() }
     }
 
     /// Returns the deadline until which a switchover's checks are retried.
-    fn until(&self) -> Mono {
-        self.since.plus_ms(self.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms))
+    fn deadline(&self) -> Mono {
+        self.since.plus_ms(self.request.switchover.as_ref().map_or(0, |options| options.patience_ms))
     }
 }
 
@@ -54,11 +54,11 @@ impl Requests {
             let old = known.iter().position(|open| open.request.uid == request.uid);
             self.open.push(match old.map(|index| known.swap_remove(index)) {
                 // The deadline passed while the request could not be answered. Adopt the new read, which reports that.
-                Some(old) if request.problem.is_some() && old.until().plus_ms(MOMENT_MS) < now => {
-                    Open { request: Request { server: old.request.server, ..request }, ..old }
+                Some(old) if request.problem.is_some() && old.deadline().plus_ms(GRACE_MS) < now => {
+                    OpenRequest { request: Request { server: old.request.server, ..request }, ..old }
                 }
                 Some(old) => old,
-                None => Open::new(request, now),
+                None => OpenRequest::new(request, now),
             });
         }
     }
@@ -67,18 +67,18 @@ impl Requests {
     /// the least recently deferred one first.
     pub(super) fn first(&self, now: Mono) -> Option<(&Request, u64)> {
         let open = self.open.iter().filter(|open| !open.taken && now >= self.not_before);
-        let open = open.min_by_key(|open| open.put_off)?;
+        let open = open.min_by_key(|open| open.postponed_at)?;
         Some((&open.request, now.since_ms(open.since)))
     }
 
     /// Marks the next request as being answered, and returns it.
     pub(super) fn take(&mut self, now: Mono) -> Option<Request> {
         let uid = self.first(now)?.0.uid.clone();
-        self.take_this(&uid)
+        self.take_by_uid(&uid)
     }
 
     /// Marks the request with this UID as being answered and returns it, if it is still open.
-    pub(super) fn take_this(&mut self, uid: &str) -> Option<Request> {
+    pub(super) fn take_by_uid(&mut self, uid: &str) -> Option<Request> {
         let open = self.open.iter_mut().find(|open| !open.taken && open.request.uid == uid)?;
         open.taken = true;
         Some(open.request.clone())
@@ -87,17 +87,17 @@ impl Requests {
     /// Defers the next request, which cannot start yet, to the end of the queue.
     ///
     /// Takes and returns the request if its status should report why it waits. That is the case if a failed check was
-    /// not reported before, and more than `MOMENT_MS` remain until the deadline.
-    pub(super) fn put_off(&mut self, now: Mono, checked: &Checked) -> Option<Request> {
+    /// not reported before, and more than `GRACE_MS` remain until the deadline.
+    pub(super) fn postpone(&mut self, now: Mono, checked: &Checked) -> Option<Request> {
         let uid = self.first(now)?.0.uid.clone();
         let open = self.open.iter_mut().find(|open| open.request.uid == uid)?;
-        open.put_off = now;
+        open.postponed_at = now;
         // Pin the request to the current primary, because it was not meant for a later one.
         open.request.server = open.request.server.take().or_else(|| checked.from.clone());
         let failed = checked.checks.iter().filter(|check| !check.passed).map(|check| check.name);
-        let before = open.told.len();
-        open.told.extend(failed);
-        if open.told.len() == before || open.until() <= now.plus_ms(MOMENT_MS) {
+        let before = open.reported.len();
+        open.reported.extend(failed);
+        if open.reported.len() == before || open.deadline() <= now.plus_ms(GRACE_MS) {
             return None;
         }
         open.taken = true;
@@ -105,12 +105,12 @@ impl Requests {
     }
 
     /// Returns the request with this UID to the queue, for example after its reason for waiting was reported.
-    pub(super) fn give_back(&mut self, uid: &str) {
+    pub(super) fn requeue(&mut self, uid: &str) {
         self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.taken = false);
     }
 
     /// Checks whether any request is a switchover, including those that are being answered.
-    pub(super) fn hands_over(&self) -> bool {
+    pub(super) fn has_switchover(&self) -> bool {
         self.open.iter().any(|open| open.request.switchover.is_some())
     }
 
@@ -124,17 +124,17 @@ impl Requests {
         self.open.iter().find(|open| open.request.uid == uid)?.request.candidate.clone()
     }
 
-    /// Extends the deadline of the request with this UID, so that at least `MOMENT_MS` remain for it to start.
-    pub(super) fn renew(&mut self, uid: &str, now: Mono) {
+    /// Extends the deadline of the request with this UID, so that at least `GRACE_MS` remain for it to start.
+    pub(super) fn extend_deadline(&mut self, uid: &str, now: Mono) {
         for open in self.open.iter_mut().filter(|open| open.request.uid == uid) {
-            let patience_ms = open.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms);
-            open.since = open.since.max(Mono(now.0.saturating_sub(patience_ms.saturating_sub(MOMENT_MS))));
+            let patience_ms = open.request.switchover.as_ref().map_or(0, |options| options.patience_ms);
+            open.since = open.since.max(Mono(now.0.saturating_sub(patience_ms.saturating_sub(GRACE_MS))));
         }
     }
 
     /// Pins the request with this UID to `primary`, unless it is already pinned. It then never applies to another
     /// primary.
-    pub(super) fn means(&mut self, uid: &str, primary: &ServerAddr) {
+    pub(super) fn pin_to_primary(&mut self, uid: &str, primary: &ServerAddr) {
         let open = self.open.iter_mut().find(|open| open.request.uid == uid);
         if let Some(open) = open {
             open.request.server.get_or_insert_with(|| primary.clone());
@@ -142,22 +142,22 @@ impl Requests {
     }
 
     /// Requeues the request with this UID after a failed attempt to answer it, and pauses the queue for `RETRY_MS`.
-    pub(super) fn again(&mut self, uid: &str, now: Mono) {
-        self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.told.clear());
-        self.give_back(uid);
+    pub(super) fn retry_later(&mut self, uid: &str, now: Mono) {
+        self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.reported.clear());
+        self.requeue(uid);
         self.not_before = now.plus_ms(RETRY_MS);
     }
 
     /// Handles the end of a recovery that a request triggered. If the record is still `Pending`, the recovery never
     /// started and the request is requeued.
     pub(super) fn ended(&mut self, record: &Recovery, now: Mono) {
-        let of = |request: &Request| match &record.switchover {
+        let triggered = |request: &Request| match &record.switchover {
             Some(switchover) => request.uid == switchover.uid,
             None => record.cause.is_forced() && request.switchover.is_none() && request.record == record.record,
         };
-        let asked = self.open.iter().find(|open| of(&open.request)).map(|open| open.request.uid.clone());
-        if let Some(uid) = asked.filter(|_| record.phase == Phase::Pending) {
-            self.again(&uid, now);
+        let uid = self.open.iter().find(|open| triggered(&open.request)).map(|open| open.request.uid.clone());
+        if let Some(uid) = uid.filter(|_| record.phase == Phase::Pending) {
+            self.retry_later(&uid, now);
         }
     }
 }
@@ -199,8 +199,8 @@ mod tests {
     }
 
     fn switchover(record: &str, uid: &str, patience_ms: u64) -> Request {
-        let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms };
-        Request { switchover: Some(wish), ..request(record, uid) }
+        let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms };
+        Request { switchover: Some(options), ..request(record, uid) }
     }
 
     #[test]
@@ -208,15 +208,15 @@ mod tests {
         let lags = |name| Checked::refused(name, "");
         let mut requests = Requests::default();
         requests.read(vec![switchover("a", "1", 60_000), switchover("b", "2", 3000)], Mono(0));
-        let told = requests.put_off(Mono(10), &lags("TargetCaughtUp"));
-        assert_eq!(told.map(|request| request.uid), Some("1".to_owned()));
-        assert_eq!(requests.put_off(Mono(20), &lags("TargetCaughtUp")), None, "b has a moment left");
-        requests.give_back("1");
+        let reported = requests.postpone(Mono(10), &lags("TargetCaughtUp"));
+        assert_eq!(reported.map(|request| request.uid), Some("1".to_owned()));
+        assert_eq!(requests.postpone(Mono(20), &lags("TargetCaughtUp")), None, "b has a moment left");
+        requests.requeue("1");
         assert_eq!(first(&requests, 30), Some(("a".to_owned(), 30)), "it was put off before b");
-        assert_eq!(requests.put_off(Mono(30), &lags("TargetCaughtUp")), None, "that was told");
+        assert_eq!(requests.postpone(Mono(30), &lags("TargetCaughtUp")), None, "that was told");
         assert_eq!(first(&requests, 40), Some(("b".to_owned(), 40)));
-        requests.take_this("2");
-        assert!(requests.put_off(Mono(50), &lags("PrimaryHealthy")).is_some());
+        requests.take_by_uid("2");
+        assert!(requests.postpone(Mono(50), &lags("PrimaryHealthy")).is_some());
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
         for primary in ["db-1:3306", "db-2:3306"] {
-            requests.means("1", &primary.parse().unwrap());
+            requests.pin_to_primary("1", &primary.parse().unwrap());
         }
         // The request as read from the API server names no primary.
         requests.read(vec![request("a", "1")], Mono(10));
@@ -247,10 +247,10 @@ mod tests {
     fn renewed_request_gets_more_time_and_keeps_its_queue_position() {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1"), request("b", "2")], Mono(0));
-        requests.renew("1", Mono(500));
+        requests.extend_deadline("1", Mono(500));
         assert_eq!(first(&requests, 510), Some(("a".to_owned(), 10)));
-        assert_eq!(requests.take_this("1").map(|request| request.record), Some("a".to_owned()));
-        assert_eq!((requests.take_this("1"), requests.is_open("1"), requests.is_open("2")), (None, false, true));
+        assert_eq!(requests.take_by_uid("1").map(|request| request.record), Some("a".to_owned()));
+        assert_eq!((requests.take_by_uid("1"), requests.is_open("1"), requests.is_open("2")), (None, false, true));
     }
 
     #[test]
@@ -258,7 +258,7 @@ mod tests {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
         requests.take(Mono(0));
-        requests.again("1", Mono(100));
+        requests.retry_later("1", Mono(100));
         assert_eq!(first(&requests, 100), None);
         assert_eq!(first(&requests, 100 + RETRY_MS), Some(("a".to_owned(), 100 + RETRY_MS)));
     }

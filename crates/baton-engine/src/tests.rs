@@ -89,7 +89,7 @@ impl Clock for Standby {
 }
 
 /// A running cluster task whose inputs the test supplies.
-struct Fed {
+struct Harness {
     seen: snapshot::Cluster,
     clock: Standby,
     looks: mpsc::Sender<(ServerAddr, Look)>,
@@ -97,19 +97,19 @@ struct Fed {
     view: watch::Receiver<Option<ClusterView>>,
     watching: watch::Receiver<Watching>,
     published: watch::Receiver<Option<Arc<Picture>>>,
-    wishes: (watch::Sender<Desired>, watch::Sender<History>),
+    inputs: (watch::Sender<Desired>, watch::Sender<History>),
 }
 
-impl Fed {
+impl Harness {
     /// Starts the task on a standby operator.
     async fn start() -> Self {
         let started = Instant::now();
-        Self::of(Arc::new(Standby(started)), started, policy(), History::default()).await
+        Self::start_with(Arc::new(Standby(started)), started, policy(), History::default()).await
     }
 
     /// Starts the task for a primary `p` with replicas `r1` and `r2`, all listed in the spec, and probes each server
     /// twice.
-    async fn of(world: Arc<impl World>, started: Instant, mut policy: Policy, read: History) -> Self {
+    async fn start_with(world: Arc<impl World>, started: Instant, mut policy: Policy, read: History) -> Self {
         policy.servers = ["p", "r1", "r2"].map(|name| (addr(name), ServerFacts::default())).into();
         let desired = watch::Sender::new(Desired::new(policy, Some(addr("p")), Epoch(0)));
         let history = watch::Sender::new(read);
@@ -118,32 +118,32 @@ impl Fed {
         let inputs =
             Inputs { looks: receiver, desired: desired.subscribe(), history: history.subscribe(), asks: asked };
         let (views, view) = watch::channel(None);
-        let (paces, watching) = watch::channel(Watching::default());
+        let (schedules, watching) = watch::channel(Watching::default());
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let (picture, published) = watch::channel(None);
-        let outputs = Outputs { view: views, watching: paces, picture };
+        let outputs = Outputs { view: views, watching: schedules, picture };
         tokio::spawn(Cluster::new(key, "me", world, inputs, outputs).run());
         let seen = snapshot::Cluster::primary_and_replicas(2);
-        let mut fed =
-            Self { seen, clock: Standby(started), looks, asks, view, watching, published, wishes: (desired, history) };
-        fed.look().await;
-        fed.look().await;
-        fed
+        let mut task =
+            Self { seen, clock: Standby(started), looks, asks, view, watching, published, inputs: (desired, history) };
+        task.probe_all().await;
+        task.probe_all().await;
+        task
     }
 
-    async fn look_at(&mut self, name: &str) {
+    async fn probe(&mut self, name: &str) {
         let at = self.clock.now();
         let server = self.seen.server(name);
-        let look = match server.failure {
+        let probe = match server.failure {
             Some(kind) => Err(Failure { at, kind, message: String::new() }),
             None => Ok(Box::new(Observation { at, took_ms: 0, ..server.observation.clone() })),
         };
-        self.looks.send((addr(name), look)).await.unwrap();
+        self.looks.send((addr(name), probe)).await.unwrap();
     }
 
-    async fn look(&mut self) {
+    async fn probe_all(&mut self) {
         for name in ["r1", "r2", "p"] {
-            self.look_at(name).await;
+            self.probe(name).await;
         }
     }
 
@@ -155,16 +155,16 @@ impl Fed {
     }
 
     /// Feeds healthy probe results for long enough that the task reaches a steady state.
-    async fn rest(&mut self) {
+    async fn settle(&mut self) {
         for _ in 0..5 {
             sleep(Duration::from_millis(450)).await;
-            self.look().await;
+            self.probe_all().await;
         }
         sleep(Duration::from_millis(100)).await;
     }
 
     /// Waits until the status satisfies `wanted`, and returns the elapsed time in milliseconds.
-    async fn shown(&mut self, wanted: impl Fn(&ClusterView) -> bool) -> u64 {
+    async fn wait_for_status(&mut self, wanted: impl Fn(&ClusterView) -> bool) -> u64 {
         let before = self.clock.now();
         let found = self.view.wait_for(|view| view.as_ref().is_some_and(&wanted));
         timeout(Duration::from_secs(5), found).await.expect("it is shown").unwrap();
@@ -172,112 +172,112 @@ impl Fed {
     }
 }
 
-fn says(view: &ClusterView, code: &str) -> bool {
+fn has_analysis(view: &ClusterView, code: &str) -> bool {
     view.analyses.iter().any(|analysis| analysis.code == code)
 }
 
 #[tokio::test(start_paused = true)]
 async fn refused_connection_triggers_an_immediate_pass() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
-    assert_eq!(fed.watching.borrow().hurry_ms, None);
-    fed.seen.fail("p", FailureKind::Refused);
-    fed.look_at("p").await;
-    assert_eq!(fed.shown(|view| says(view, "UnreachablePrimary")).await, 0);
-    assert!(fed.watching.borrow().hurry_ms.is_some(), "everybody is looked at more often");
+    let mut task = Harness::start().await;
+    task.settle().await;
+    assert_eq!(task.watching.borrow().hurry_ms, None);
+    task.seen.fail("p", FailureKind::Refused);
+    task.probe("p").await;
+    assert_eq!(task.wait_for_status(|view| has_analysis(view, "UnreachablePrimary")).await, 0);
+    assert!(task.watching.borrow().hurry_ms.is_some(), "everybody is looked at more often");
 }
 
 #[tokio::test(start_paused = true)]
 async fn replica_that_lost_its_source_triggers_an_immediate_pass() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
-    fed.seen.lose_source("r1");
-    fed.look_at("r1").await;
-    assert_eq!(fed.shown(|view| says(view, "FirstTierReplicaFailingToConnectToPrimary")).await, 0);
+    let mut task = Harness::start().await;
+    task.settle().await;
+    task.seen.lose_source("r1");
+    task.probe("r1").await;
+    assert_eq!(task.wait_for_status(|view| has_analysis(view, "FirstTierReplicaFailingToConnectToPrimary")).await, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn overdue_heartbeat_is_detected_by_the_first_probe_that_shows_it() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
-    fed.seen.fail("p", FailureKind::Silent);
+    let mut task = Harness::start().await;
+    task.settle().await;
+    task.seen.fail("p", FailureKind::Silent);
     for name in ["r1", "r2"] {
-        fed.seen.server(name).observation.channels[0].heartbeats += 1;
+        task.seen.server(name).observation.channels[0].heartbeats += 1;
     }
-    fed.look().await;
+    task.probe_all().await;
     // A heartbeat is overdue after 950 ms: the interval of 500 ms, half an interval more, and a grace period of 200 ms.
     for _ in 0..4 {
         sleep(Duration::from_millis(230)).await;
-        fed.look().await;
+        task.probe_all().await;
     }
     sleep(Duration::from_millis(1)).await;
-    assert!(!says(fed.view.borrow().as_ref().unwrap(), "DeadPrimary"));
+    assert!(!has_analysis(task.view.borrow().as_ref().unwrap(), "DeadPrimary"));
     sleep(Duration::from_millis(39)).await;
-    fed.look().await;
-    assert_eq!(fed.shown(|view| says(view, "DeadPrimary")).await, 0);
+    task.probe_all().await;
+    assert_eq!(task.wait_for_status(|view| has_analysis(view, "DeadPrimary")).await, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn discovered_replica_is_probed_immediately() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
+    let mut task = Harness::start().await;
+    task.settle().await;
     let below = |host: &str| Downstream { host: host.to_owned(), port: None, server_id: None, uuid: None };
-    fed.seen.server("p").observation.downstream = ["r1", "r2", "r3"].map(below).into();
-    let before = fed.clock.now();
-    fed.look_at("p").await;
-    let found = fed.watching.wait_for(|watching| watching.servers.contains_key(&addr("r3")));
+    task.seen.server("p").observation.downstream = ["r1", "r2", "r3"].map(below).into();
+    let before = task.clock.now();
+    task.probe("p").await;
+    let found = task.watching.wait_for(|watching| watching.servers.contains_key(&addr("r3")));
     timeout(Duration::from_secs(5), found).await.expect("it is found").unwrap();
-    assert_eq!(fed.clock.now().since_ms(before), 0);
+    assert_eq!(task.clock.now().since_ms(before), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn pause_of_the_task_is_detected_at_the_next_tick() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
+    let mut task = Harness::start().await;
+    task.settle().await;
     // Pause the task. Its probe results are then stale until every server has been probed again.
     tokio::time::advance(Duration::from_secs(3)).await;
-    assert!(fed.shown(|view| says(view, "WatchingAnew")).await <= 250);
-    fed.look().await;
-    fed.shown(|view| view.analyses.is_empty()).await;
+    assert!(task.wait_for_status(|view| has_analysis(view, "WatchingAnew")).await <= 250);
+    task.probe_all().await;
+    task.wait_for_status(|view| view.analyses.is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn readers_share_one_copy_of_the_state_until_the_next_input() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
-    let first = fed.ask().await;
-    assert!(Arc::ptr_eq(&first, &fed.ask().await));
-    fed.look_at("r1").await;
-    let next = fed.ask().await;
+    let mut task = Harness::start().await;
+    task.settle().await;
+    let first = task.ask().await;
+    assert!(Arc::ptr_eq(&first, &task.ask().await));
+    task.probe("r1").await;
+    let next = task.ask().await;
     let looked_at = |picture: &Picture| picture.snapshot.servers[&addr("r1")].looked_at();
     assert!(looked_at(&next) > looked_at(&first));
 }
 
 #[tokio::test(start_paused = true)]
 async fn state_is_published_on_each_change_and_at_least_every_two_seconds() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
-    let published = |fed: &Fed| fed.published.borrow().clone().unwrap();
-    fed.seen.server("r1").observation.channels[0].applier_running = false;
-    fed.look_at("r1").await;
+    let mut task = Harness::start().await;
+    task.settle().await;
+    let published = |task: &Harness| task.published.borrow().clone().unwrap();
+    task.seen.server("r1").observation.channels[0].applier_running = false;
+    task.probe("r1").await;
     sleep(Duration::from_millis(1)).await;
-    assert!(!published(&fed).snapshot.last(&addr("r1")).unwrap().channels[0].applier_running);
-    fed.seen.server("r1").observation.channels[0].applier_running = true;
-    fed.rest().await;
+    assert!(!published(&task).snapshot.last(&addr("r1")).unwrap().channels[0].applier_running);
+    task.seen.server("r1").observation.channels[0].applier_running = true;
+    task.settle().await;
     for _ in 0..20 {
         sleep(Duration::from_millis(300)).await;
-        fed.look().await;
-        assert!(fed.clock.now().since_ms(published(&fed).snapshot.at) <= 2000);
+        task.probe_all().await;
+        assert!(task.clock.now().since_ms(published(&task).snapshot.at) <= 2000);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn frequent_state_requests_do_not_delay_the_tick() {
-    let mut fed = Fed::start().await;
-    fed.rest().await;
+    let mut task = Harness::start().await;
+    task.settle().await;
     for _ in 0..10 {
         sleep(Duration::from_millis(100)).await;
-        let age_ms = fed.clock.now().since_ms(fed.ask().await.snapshot.at);
+        let age_ms = task.clock.now().since_ms(task.ask().await.snapshot.at);
         assert!(age_ms < 300, "{age_ms}");
     }
 }

@@ -24,7 +24,7 @@ const RESERVE: usize = 8;
 /// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
 const STALE_MS: u64 = 2000;
 /// Waiting time after which a cluster comes before all priorities in its namespace, in milliseconds.
-const PATIENT_MS: u64 = 10_000;
+const STARVATION_MS: u64 = 10_000;
 
 /// Recovery limiter for all clusters of a process. Clones share the same queue.
 #[derive(Debug, Clone, Default)]
@@ -52,8 +52,8 @@ struct Waiting {
 impl Waiting {
     /// Returns the sort key within a namespace. The lowest key is served first.
     fn rank(&self, now: Mono) -> (bool, Reverse<u32>, u64) {
-        let patient = now.since_ms(self.since) >= PATIENT_MS;
-        (!patient, Reverse(if patient { 0 } else { self.priority }), self.number)
+        let starving = now.since_ms(self.since) >= STARVATION_MS;
+        (!starving, Reverse(if starving { 0 } else { self.priority }), self.number)
     }
 }
 
@@ -171,18 +171,18 @@ mod tests {
     fn higher_priority_comes_first_without_starving_others() {
         let turns = Turns::default();
         let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
-        let (usual, dear) = (key(100), key(101));
-        assert!(turns.ask(&usual, 0, Mono(0)).is_none() && turns.ask(&dear, 7, Mono(100)).is_none());
+        let (usual, important) = (key(100), key(101));
+        assert!(turns.ask(&usual, 0, Mono(0)).is_none() && turns.ask(&important, 7, Mono(100)).is_none());
         held.pop();
         assert!(turns.ask(&usual, 0, Mono(200)).is_none(), "the other one matters more");
-        held.push(turns.ask(&dear, 7, Mono(200)));
+        held.push(turns.ask(&important, 7, Mono(200)));
         assert!(held.last().is_some_and(Option::is_some));
-        for at in (0..=PATIENT_MS).step_by(1000) {
+        for at in (0..=STARVATION_MS).step_by(1000) {
             assert!(turns.ask(&usual, 0, Mono(at)).is_none() && turns.ask(&key(102), 7, Mono(at)).is_none());
         }
         held.pop();
-        assert!(turns.ask(&key(102), 7, Mono(PATIENT_MS)).is_none(), "another one has waited long enough");
-        assert!(turns.ask(&usual, 0, Mono(PATIENT_MS)).is_some());
+        assert!(turns.ask(&key(102), 7, Mono(STARVATION_MS)).is_none(), "another one has waited long enough");
+        assert!(turns.ask(&usual, 0, Mono(STARVATION_MS)).is_some());
     }
 
     #[test]
@@ -201,7 +201,7 @@ mod tests {
         let turns = Turns::default();
         let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
         assert!(turns.ask(&key(100), 0, Mono(0)).is_none());
-        let later = PATIENT_MS + STALE_MS;
+        let later = STARVATION_MS + STALE_MS;
         assert!(turns.ask(&key(101), 7, Mono(later)).is_none() && turns.ask(&key(100), 0, Mono(later)).is_none());
         held.pop();
         assert!(turns.ask(&key(100), 0, Mono(later)).is_none(), "the other one matters more");

@@ -54,11 +54,11 @@ pub(super) fn view(
     let held_back = held_back.filter(|_| free && readiness.held_back()).map(shown);
     let writable = writable(snapshot, primary.as_ref(), facts.recovering);
     // A recovery that another process started counts as running even before this process resumes it.
-    let left_open = facts.history.unfinished.as_ref().filter(|_| holds(Rule::UnderWay)).map(|_| facts.epoch);
-    let told = primary.as_ref().and_then(|addr| snapshot.last(addr)).map(|seen| &seen.facts);
+    let unfinished = facts.history.unfinished.as_ref().filter(|_| holds(Rule::UnderWay)).map(|_| facts.epoch);
+    let reported = primary.as_ref().and_then(|addr| snapshot.last(addr)).map(|seen| &seen.facts);
     ClusterView {
-        name: told.and_then(|facts| facts.cluster_name.clone()).filter(|name| id::is_cluster_name(name)),
-        domain: told.and_then(|facts| facts.domain.clone()).filter(|name| id::is_domain(name)),
+        name: reported.and_then(|facts| facts.cluster_name.clone()).filter(|name| id::is_cluster_name(name)),
+        domain: reported.and_then(|facts| facts.domain.clone()).filter(|name| id::is_domain(name)),
         epoch: facts.epoch,
         analyses: analyses.iter().map(shown).collect(),
         warnings: warnings(policy, analyses),
@@ -68,7 +68,7 @@ pub(super) fn view(
         ready: ready(snapshot, &writable, analyses),
         paused: paused(policy),
         tls_verified: security::tls_verified(snapshot, policy),
-        recovering: facts.recovering.map(|record| record.epoch).or(left_open),
+        recovering: facts.recovering.map(|record| record.epoch).or(unfinished),
         writer: routing::writer(snapshot, facts, primary.as_ref()),
         readers: routing::readers(snapshot, facts, topology, &quarantined),
         primary,
@@ -109,7 +109,7 @@ pub(super) fn explain(view: &mut ClusterView, reasons: &BTreeMap<ServerAddr, Str
 /// appears only in a recovery's record.
 fn message(analysis: &Analysis) -> String {
     let about = analysis.code.description();
-    if !is_steady(analysis) {
+    if !has_stable_evidence(analysis) {
         return about.to_owned();
     }
     let saw = analysis.evidence.iter().take(EVIDENCE_MAX).map(|seen| format!("{} {}", seen.server, seen.saw));
@@ -118,7 +118,7 @@ fn message(analysis: &Analysis) -> String {
 
 /// Checks whether the evidence of an analysis stays the same while the cluster does not change. Settings and thread
 /// states do. Counts of probes or transactions, and durations, do not.
-fn is_steady(analysis: &Analysis) -> bool {
+fn has_stable_evidence(analysis: &Analysis) -> bool {
     let states = matches!(
         analysis.code,
         Code::NoWritablePrimary
@@ -214,14 +214,14 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
         None => {}
     }
     let addr = recovering.and_then(|record| record.new_primary.as_ref()).unwrap_or(addr);
-    let say = |value, reason, what| Answer::new(value, reason, format!("{addr} {what}"));
+    let condition = |value, reason, what| Answer::new(value, reason, format!("{addr} {what}"));
     let state = snapshot.servers.get(addr);
     match (state.and_then(|state| state.answering()), state.map(|state| state.reach())) {
-        (Some(seen), _) if seen.settings.writable() => say(Some(true), "Writable", "accepts writes"),
-        (Some(_), _) => say(Some(false), "ReadOnly", "is read only"),
+        (Some(seen), _) if seen.settings.writable() => condition(Some(true), "Writable", "accepts writes"),
+        (Some(_), _) => condition(Some(false), "ReadOnly", "is read only"),
         // The server is alive and rejects only Baton's connection. Clients may still be able to write.
         (None, Some(Reach::Failing(failure))) if failure.kind.alive() => failing(None, addr, failure),
-        (None, _) => say(None, Reason::Unreachable.name(), "does not answer"),
+        (None, _) => condition(None, Reason::Unreachable.name(), "does not answer"),
     }
 }
 
@@ -286,17 +286,17 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
             None => Answer::new(None, "Observing", format!("waiting for {}", waiting.join(", "))),
         };
     }
-    let told = |analysis: &Analysis| format!("{}: {}", analysis.server, analysis.code.description());
+    let describe = |analysis: &Analysis| format!("{}: {}", analysis.server, analysis.code.description());
     let broken = analyses.iter().find(|analysis| !analysis.structure);
     match (writable.value, broken, analyses.first()) {
         (Some(true), Some(broken), _) => {
-            Answer::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), told(broken)))
+            Answer::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), describe(broken)))
         }
         // Nothing is broken, but a structural weakness would make a failover worse.
-        (Some(true), None, Some(weak)) => Answer::new(Some(true), weak.code.name(), told(weak)),
+        (Some(true), None, Some(weak)) => Answer::new(Some(true), weak.code.name(), describe(weak)),
         (Some(true), None, None) => Answer::new(Some(true), "Healthy", "the primary accepts writes"),
         (_, _, Some(first)) => {
-            let message = format!("{}; {}: {}", writable.message, first.code.name(), told(first));
+            let message = format!("{}; {}: {}", writable.message, first.code.name(), describe(first));
             Answer::new(Some(false), writable.reason, message)
         }
         (_, _, None) => Answer::new(Some(false), writable.reason, writable.message.clone()),
@@ -307,12 +307,12 @@ fn paused(policy: &Policy) -> Answer {
     if let Some(all) = &policy.all_paused {
         return Answer::new(Some(true), Reason::AllPaused.name(), all);
     }
-    let resting: Vec<_> = policy.maintenance.iter().map(ToString::to_string).collect();
-    match (policy.paused, resting.is_empty()) {
+    let servers: Vec<_> = policy.maintenance.iter().map(ToString::to_string).collect();
+    match (policy.paused, servers.is_empty()) {
         (true, _) => Answer::new(Some(true), Reason::Paused.name(), "no automatic action: spec.paused is set"),
         (false, true) => Answer::new(Some(false), "Running", "automatic actions are allowed"),
         (false, false) => {
-            let message = format!("left alone, because they are under maintenance: {}", resting.join(", "));
+            let message = format!("left alone, because they are under maintenance: {}", servers.join(", "));
             Answer::new(Some(false), Reason::Maintenance.name(), message)
         }
     }

@@ -9,7 +9,7 @@ use baton_core::{
 };
 
 /// Pause between probes while the primary is failing its probes, in milliseconds.
-const SUSPICIOUS_MS: u64 = 20;
+const FAILING_MS: u64 = 20;
 
 /// Pause between probes during a recovery, in milliseconds. It is longer than for a failing primary, because every
 /// recovery step ends with its own probe and the servers are already busy.
@@ -53,11 +53,11 @@ pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watch
         if snapshot.primary.as_ref() == Some(addr) { detection.primary_interval_ms } else { detection.interval_ms }
     };
     let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr));
-    let suspicious = |state: &ServerState| {
+    let recently_failing = |state: &ServerState| {
         let long = state.failing_since.is_some_and(|since| snapshot.at.since_ms(since) > URGENT_MS);
         matches!(state.reach(), Reach::Failing(_)) && !long
     };
-    let open = if recovering { None } else { open(snapshot, policy) };
+    let writable = if recovering { None } else { sole_writable_primary(snapshot, policy) };
     Watching {
         servers: snapshot.servers.keys().map(|addr| (addr.clone(), interval(addr))).collect(),
         primary: snapshot.primary.clone(),
@@ -65,13 +65,13 @@ pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watch
         hurry_ms: if recovering {
             Some(RECOVERING_MS)
         } else {
-            primary.is_some_and(suspicious).then_some(SUSPICIOUS_MS)
+            primary.is_some_and(recently_failing).then_some(FAILING_MS)
         },
         lag: primary.is_none_or(|state| state.answering().is_some() && state.stall.is_none()),
         closes: None,
-        reigned: open.clone(),
-        canary: open.clone().filter(|_| policy.detection.write_canary && writes_replicate(snapshot)),
-        prepared: open.filter(|_| policy.failover.mode == Mode::Automatic && writes_replicate(snapshot)),
+        reigned: writable.clone(),
+        canary: writable.clone().filter(|_| policy.detection.write_canary && writes_replicate(snapshot)),
+        prepared: writable.filter(|_| policy.failover.mode == Mode::Automatic && writes_replicate(snapshot)),
     }
 }
 
@@ -87,12 +87,12 @@ fn writes_replicate(snapshot: &Snapshot) -> bool {
 
 /// Returns the primary if Baton may write to it: it is the only writable server without a source, and the cluster is
 /// not paused. A primary whose commits hang still qualifies, because the write canary exists to detect that.
-fn open(snapshot: &Snapshot, policy: &Policy) -> Option<ServerAddr> {
-    let open = |(_, state): &(&ServerAddr, &ServerState)| {
+fn sole_writable_primary(snapshot: &Snapshot, policy: &Policy) -> Option<ServerAddr> {
+    let writable = |(_, state): &(&ServerAddr, &ServerState)| {
         state.answering().is_some_and(|seen| seen.settings.writable() && seen.channels.is_empty())
     };
-    let mut open = snapshot.servers.iter().filter(open).map(|(addr, _)| addr);
-    let only = open.next().filter(|_| open.next().is_none() && !policy.paused);
+    let mut writable = snapshot.servers.iter().filter(writable).map(|(addr, _)| addr);
+    let only = writable.next().filter(|_| writable.next().is_none() && !policy.paused);
     only.filter(|addr| snapshot.primary.as_ref() == Some(*addr)).cloned()
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Cluster, history::past, limiter::Place, missing_record::Gone};
+use super::{Cluster, history::past, limiter::PermitState, missing_record::MissingRecord};
 use crate::{
     calm::GAP_MS,
     decide,
@@ -37,12 +37,12 @@ pub(super) struct RecoveryState<W> {
     /// Earliest time at which a recovery or housekeeping may start after a failed API call or a loss of leadership.
     pub(super) not_before: Mono,
     /// End of the backoff after a failed automatic failover. An unfinished recovery is still resumed during it.
-    pub(super) rest_until: Mono,
+    pub(super) failover_not_before: Mono,
     /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
     /// same conflict.
-    spoilt: Epoch,
-    pub(super) place: Place,
-    pub(super) gone: Gone,
+    conflicted_epoch: Epoch,
+    pub(super) permit: PermitState,
+    pub(super) missing: MissingRecord,
 }
 
 /// This process's part in a recovery.
@@ -58,10 +58,10 @@ impl<W> RecoveryState<W> {
         Self {
             execution: Execution::Idle,
             not_before: now,
-            rest_until: now,
-            spoilt: Epoch(0),
-            place: Place::default(),
-            gone: Gone::default(),
+            failover_not_before: now,
+            conflicted_epoch: Epoch(0),
+            permit: PermitState::default(),
+            missing: MissingRecord::default(),
         }
     }
 
@@ -114,7 +114,7 @@ impl<W: World> Cluster<W> {
         let failing_since = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
         let first_sign = failing_since.or(analysis.since).unwrap_or(now);
         let mut cause = decide::cause(analysis);
-        if cause.reopens() && self.operations.opening(now) == Some(&cause.server) {
+        if cause.reopens() && self.operations.primary_to_reopen(now) == Some(&cause.server) {
             "a MysqlOperation asks for it".clone_into(&mut cause.reason);
         }
         let epoch = self.next_epoch();
@@ -122,7 +122,7 @@ impl<W: World> Cluster<W> {
         machine.record_mut().record = record_name(&self.key.name, epoch);
         machine.record_mut().evidence = decide::evidence(analysis, first_sign);
         machine.record_mut().timings.detected = Some(now.since_ms(first_sign));
-        self.employ(&mut machine, "");
+        self.assign_job(&mut machine, "");
         let (what, server) = (analysis.code.name(), &analysis.server);
         tracing::warn!(cluster = %self.key, epoch = epoch.0, "{what} of {server}: recovery begins");
         self.launch(machine);
@@ -131,7 +131,7 @@ impl<W: World> Cluster<W> {
     /// Returns the epoch for the next recovery. It is higher than every known epoch, and than every epoch that this
     /// process found taken.
     pub(super) fn next_epoch(&self) -> Epoch {
-        self.epoch().max(self.recovery.spoilt).next()
+        self.epoch().max(self.recovery.conflicted_epoch).next()
     }
 
     pub(super) fn launch(&mut self, mut machine: Machine) {
@@ -141,7 +141,7 @@ impl<W: World> Cluster<W> {
         if let Some(last) = self.history.last.as_ref().filter(|last| last.epoch < machine.record().epoch) {
             machine.carry_pending(last, &self.snapshot);
         }
-        self.recovery.gone.left = None;
+        self.recovery.missing.interrupted = None;
         let record = machine.record().clone();
         match Runner::start(Arc::clone(&self.world), machine) {
             Ok(runner) => self.recovery.execution = Execution::Running(Box::new(runner)),
@@ -168,12 +168,12 @@ impl<W: World> Cluster<W> {
     /// applies its outcome. `since` is the time at which the takeover began.
     pub(super) fn claimed(&mut self, since: Mono, record: Recovery) {
         if record.phase.finished() {
-            self.none_under_way();
+            self.other_recovery_ended();
             // A watch that replays old versions can make a long-finished record appear unfinished. Its outcome must not
             // replace a newer one.
             let newest = self.history.last.as_ref().is_none_or(|last| last.epoch <= record.epoch);
             if record.phase.promoted() && newest {
-                self.made_elsewhere(record.new_primary.clone());
+                self.adopt_promoted(record.new_primary.clone());
                 self.remember(record);
             }
             return;
@@ -181,7 +181,7 @@ impl<W: World> Cluster<W> {
         tracing::warn!(cluster = %self.key, epoch = record.epoch.0, "continuing the failover of {}", record.old_primary);
         let times = (since, self.world.wall_ms());
         let mut machine = Machine::resume(record, &self.snapshot, &self.desired.policy, &self.executor, times);
-        self.employ_again(&mut machine);
+        self.reassign_job(&mut machine);
         self.launch(machine);
     }
 
@@ -204,12 +204,12 @@ impl<W: World> Cluster<W> {
         }
         if let Event::Acted(addr, result) = &event {
             match result {
-                Ok(seen) => self.fold_look(addr, Ok(seen.clone())),
+                Ok(seen) => self.apply_probe(addr, Ok(seen.clone())),
                 Err(error) => tracing::warn!(cluster = %self.key, server = %addr, "recovery step failed: {error}"),
             }
         }
         let event = match event {
-            Event::Begun(Ok(())) if self.is_over() => {
+            Event::Begun(Ok(())) if self.cause_has_cleared() => {
                 Event::Vetoed("what it was begun for was over before anything was done".to_owned())
             }
             event => event,
@@ -221,18 +221,18 @@ impl<W: World> Cluster<W> {
 
     /// Checks whether the cause of an automatic failover disappeared before the failover touched any server.
     /// Pre-failover hooks may have taken a minute, and stalled commits may have resumed while the record was created.
-    fn is_over(&self) -> bool {
+    fn cause_has_cleared(&self) -> bool {
         let policy = &self.desired.policy;
-        let own = |record: &&Recovery| matches!(record.cause.kind(), RecoveryKind::Dead | RecoveryKind::Stalled);
-        let Some(record) = self.recovery.runner().map(Runner::record).filter(own) else { return false };
+        let automatic = |record: &&Recovery| matches!(record.cause.kind(), RecoveryKind::Dead | RecoveryKind::Stalled);
+        let Some(record) = self.recovery.runner().map(Runner::record).filter(automatic) else { return false };
         if !record.hooks.iter().any(|run| hook::gates(&policy.hooks, run)) {
             // A stalled primary that has stopped responding has not recovered.
-            let well = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
+            let healthy = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
             let old = self.snapshot.servers.get(&record.old_primary);
-            return record.cause.kind() == RecoveryKind::Stalled && old.is_some_and(well);
+            return record.cause.kind() == RecoveryKind::Stalled && old.is_some_and(healthy);
         }
         let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
-        let lost = |it: &Analysis| it.calls_for_failover() && it.server == record.old_primary;
+        let lost = |analysis: &Analysis| analysis.calls_for_failover() && analysis.server == record.old_primary;
         let ready = readiness::assess(&self.snapshot, Some(&record.old_primary), policy, None).begins();
         !(ready && analyses.iter().any(lost))
     }
@@ -240,7 +240,7 @@ impl<W: World> Cluster<W> {
     pub(super) fn stop_recovery(&mut self) {
         tracing::warn!(cluster = %self.key, "leadership is not sure: the recovery is left to the next leader");
         if let Some(runner) = self.recovery.take_runner() {
-            self.note_left(&runner);
+            self.remember_interrupted(&runner);
         }
         self.recovery.not_before = self.world.now().plus_ms(GAP_MS);
     }
@@ -254,7 +254,7 @@ impl<W: World> Cluster<W> {
         self.history.hold = None;
         let left = runner.left();
         if left {
-            self.left(&record);
+            self.delegated_to_job(&record);
         } else {
             self.requests.ended(&record, now);
         }
@@ -268,24 +268,24 @@ impl<W: World> Cluster<W> {
             // the missing part.
             self.recovery.not_before = now.plus_ms(GAP_MS);
             if runner.taken() {
-                self.recovery.spoilt = record.epoch;
+                self.recovery.conflicted_epoch = record.epoch;
                 // No watch has delivered the conflicting record yet. Read its outcome before starting another recovery.
-                self.read_again(now, record.epoch);
+                self.read_all_records(now, record.epoch);
             } else if runner.forbidden() {
                 self.forbidden(now, record);
             }
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
         } else if !record.cause.kind().is_requested() {
-            self.recovery.rest_until = now.plus_ms(RETRY_MS);
+            self.recovery.failover_not_before = now.plus_ms(RETRY_MS);
         }
     }
 
     /// Handles a record that the API server forbids creating, for example in a terminating namespace. A switchover is
     /// refused. Any other recovery is retried after a backoff.
     fn forbidden(&mut self, now: Mono, record: Recovery) {
-        let asked = record.switchover.as_ref().and_then(|asked| self.requests.take_this(&asked.uid));
-        if let Some(request) = asked {
+        let request = record.switchover.as_ref().and_then(|request| self.requests.take_by_uid(&request.uid));
+        if let Some(request) = request {
             let problem = Some(("RecordAllowed", record.message.clone()));
             return self.refuse_taken(Request { problem, ..request }, record.message);
         }

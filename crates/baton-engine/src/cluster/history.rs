@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::FutureExt;
 
-use super::{Cluster, Done, job::UNCLAIMED, servers::left_behind};
+use super::{Cluster, Completion, job::AFTER_FAILED_TAKEOVER, servers::left_behind};
 use crate::{
     calm::GAP_MS,
     facts::History,
@@ -24,17 +24,17 @@ pub(super) struct Reads {
     /// Time at which the records were last read.
     read_at: Mono,
     /// Highest epoch for which all records were read because no watch had delivered that epoch's record.
-    asked: Epoch,
+    fetched_epoch: Epoch,
     /// Time at which another process's recovery last ended. Probes that began earlier may show the state before that
     /// recovery.
-    pub(super) settled: Mono,
+    pub(super) settled_at: Mono,
     /// Version of the record that is reserved for a Job, and the time at which this process first saw that version.
-    pub(super) held: Option<(String, Mono)>,
+    pub(super) hold_seen: Option<(String, Mono)>,
 }
 
 impl Reads {
     pub(super) fn new(now: Mono) -> Self {
-        Self { read_at: now, asked: Epoch(0), settled: now, held: None }
+        Self { read_at: now, fetched_epoch: Epoch(0), settled_at: now, hold_seen: None }
     }
 }
 
@@ -45,83 +45,84 @@ impl<W: World> Cluster<W> {
         self.desired.epoch.max(last)
     }
 
-    pub(super) fn take_history(&mut self, mut read: History) {
+    pub(super) fn receive_history(&mut self, mut read: History) {
         let epoch = self.history.last.as_ref().map(|last| last.epoch);
         let lost: Vec<_> = self.history.last.iter().flat_map(left_behind).cloned().collect();
         self.requests.read(std::mem::take(&mut read.requests), self.world.now());
-        read.last.iter_mut().for_each(|last| self.keep_names(last));
-        let (unshown, under_way) = (self.unshown(&read), self.history.unfinished.take());
+        read.last.iter_mut().for_each(|last| self.keep_addresses(last));
+        let (missing, unfinished) = (self.missing_unfinished(&read), self.history.unfinished.take());
         let ended = |past: &&Past| past.phase.finished() && past.phase.promoted();
         let known: BTreeSet<_> = self.history.past.iter().filter(ended).map(|past| past.name.clone()).collect();
         let unseen = read.past.iter().filter(ended).any(|past| !known.contains(&past.name));
         let now = self.world.now();
-        self.recovery.gone.since = unshown.is_some().then(|| self.recovery.gone.since.unwrap_or(now));
+        self.recovery.missing.since = missing.is_some().then(|| self.recovery.missing.since.unwrap_or(now));
         self.history.renew(read, now.since_ms(self.reads.read_at));
         self.reads.read_at = now;
         self.forget_operations();
-        if let Some((record, hold)) = unshown {
+        if let Some((record, hold)) = missing {
             (self.history.unfinished, self.history.hold) = (Some(record), hold);
         }
         // A recovery that started and finished between two reads is handled like one that was seen running.
-        if (under_way.is_some() || unseen) && self.history.unfinished.is_none() {
-            self.none_under_way();
+        if (unfinished.is_some() || unseen) && self.history.unfinished.is_none() {
+            self.other_recovery_ended();
         }
-        self.note_hold(self.world.now());
+        self.track_hold(self.world.now());
         let promoted =
             self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && !self.recovery.is_running());
-        self.made_elsewhere(promoted.and_then(|last| last.new_primary.clone()));
+        self.adopt_promoted(promoted.and_then(|last| last.new_primary.clone()));
         self.remember_lost(&lost);
     }
 
     /// Notes that another process's recovery has ended. A server that was read-only during it may be writable now,
     /// although no probe shows that yet.
-    pub(super) fn none_under_way(&mut self) {
+    pub(super) fn other_recovery_ended(&mut self) {
         let now = self.world.now();
         self.history.unfinished = None;
-        self.reads.settled = now;
+        self.reads.settled_at = now;
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
     }
 
     /// Checks whether the record of the current epoch is unknown because no watch has delivered it. That record may
     /// impose a cooldown on the next failover, so this starts a read of all records, once per epoch.
-    pub(super) fn unread(&mut self, now: Mono) -> bool {
+    pub(super) fn read_if_epoch_unknown(&mut self, now: Mono) -> bool {
         let epoch = self.desired.epoch;
         let name = record_name(&self.key.name, epoch);
         let newest = self.history.last.as_ref().is_some_and(|last| last.epoch >= epoch);
-        let known = newest || self.reads.asked >= epoch || self.history.past.iter().any(|past| past.name == name);
+        let known =
+            newest || self.reads.fetched_epoch >= epoch || self.history.past.iter().any(|past| past.name == name);
         if !known {
-            self.read_again(now, epoch);
+            self.read_all_records(now, epoch);
         }
         !known
     }
 
-    pub(super) fn read_again(&mut self, now: Mono, epoch: Epoch) {
+    pub(super) fn read_all_records(&mut self, now: Mono, epoch: Epoch) {
         self.recovery.begin_claim(now);
         let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
         let name = record_name(&self.key.name, epoch);
         let read = async move {
             let read = match world.history().await {
                 Ok(read) => read,
-                Err(error) => return Done::Read(epoch, Err(error)),
+                Err(error) => return Completion::Read(epoch, Err(error)),
             };
-            let shown = read.unfinished.is_some()
+            let listed = read.unfinished.is_some()
                 || read.last.as_ref().is_some_and(|last| last.epoch >= epoch)
                 || read.past.iter().any(|past| past.name == name);
-            if shown {
-                return Done::Read(epoch, Ok(Box::new((read, None))));
+            if listed {
+                return Completion::Read(epoch, Ok(Box::new((read, None))));
             }
             // Leadership may have ended during the read. A former leader must not take a record from the current one.
             if world.leader_until().is_none_or(|until| until <= world.now()) {
-                return Done::Read(epoch, Err(JournalError::Unavailable("leadership is not sure".to_owned())));
+                return Completion::Read(epoch, Err(JournalError::Unavailable("leadership is not sure".to_owned())));
             }
             // The list may be stale, so take over the record by name. This fails if the record does not exist.
             let found = world.claim(&name, &executor, None).await.ok();
-            Done::Read(epoch, Ok(Box::new((read, found))))
+            Completion::Read(epoch, Ok(Box::new((read, found))))
         };
-        self.side.push(read.boxed());
+        self.background.push(read.boxed());
     }
 
-    pub(super) fn has_read(
+    pub(super) fn records_read(
         &mut self,
         now: Mono,
         epoch: Epoch,
@@ -130,11 +131,11 @@ impl<W: World> Cluster<W> {
         let since = self.recovery.end_claim().unwrap_or(now);
         match read.map(|read| *read) {
             Ok((read, found)) => {
-                self.reads.asked = self.reads.asked.max(epoch);
-                if epoch == UNCLAIMED {
-                    self.unclaimed(now, &read);
+                self.reads.fetched_epoch = self.reads.fetched_epoch.max(epoch);
+                if epoch == AFTER_FAILED_TAKEOVER {
+                    self.takeover_failed(now, &read);
                 }
-                self.take_history(read);
+                self.receive_history(read);
                 if let Some(record) = found {
                     self.claimed(since, record);
                 }
@@ -148,7 +149,7 @@ impl<W: World> Cluster<W> {
 
     /// Adopts a primary that another process promoted. The topology may not show the promotion, because a replica that
     /// was left behind still points to the old primary.
-    pub(super) fn made_elsewhere(&mut self, primary: Option<ServerAddr>) {
+    pub(super) fn adopt_promoted(&mut self, primary: Option<ServerAddr>) {
         if let Some(new) = primary {
             self.snapshot.servers.entry(new.clone()).or_default().made_primary();
             self.snapshot.follow(Some(new));

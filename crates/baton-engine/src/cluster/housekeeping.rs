@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures::FutureExt;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::ports::{ActionError, World};
 use baton_core::{
     id::ServerAddr,
@@ -16,9 +16,9 @@ use baton_core::{
 };
 
 /// Timeout of one housekeeping action, in milliseconds.
-const DUTY_MS: u64 = 3000;
+const ACTION_TIMEOUT_MS: u64 = 3000;
 /// Backoff for a server after a housekeeping action failed on it, in milliseconds.
-const DUTY_RETRY_MS: u64 = 2000;
+const ACTION_RETRY_MS: u64 = 2000;
 /// Minimum time between two receiver restarts on one server, in milliseconds.
 const RESTART_MS: u64 = 30_000;
 /// Minimum time between two changes of one server's replication settings, in milliseconds.
@@ -32,13 +32,13 @@ const RECONNECT_MS: u64 = 1500;
 /// Backoff after the semi-sync plugins failed to load, in milliseconds.
 const LOAD_RETRY_MS: u64 = 60_000;
 /// Time that rejected receivers get to connect before `max_connections` is raised again, in milliseconds.
-const ADMIT_MS: u64 = 5000;
+const CONNECTIONS_MS: u64 = 5000;
 /// Time that waiting client commits get to receive their semi-sync ACK after Baton's empty commit, in milliseconds.
 const COMMIT_MS: u64 = 2000;
 /// Backoff for moving feeds and scheduled events, in milliseconds. The status of events is read only every few seconds.
 const WORKLOAD_MS: u64 = 5000;
 /// Maximum total by which this process raises `max_connections` on one primary.
-const ADMITTED_MAX: u32 = 60;
+const CONNECTIONS_ADDED_MAX: u32 = 60;
 
 /// State of the actions that run outside a recovery.
 #[derive(Debug, Default)]
@@ -54,42 +54,42 @@ pub(super) struct Actions {
     /// Replica whose receiver is being reconnected.
     reconnecting: Option<ServerAddr>,
     /// The last primary whose `max_connections` this process raised, and the total increase.
-    admitted: Option<(ServerAddr, u32)>,
+    connections_added: Option<(ServerAddr, u32)>,
     repairs: Attempts,
 }
 
 /// Backoffs that apply to a server after a housekeeping action, in milliseconds.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Rest {
+pub(super) struct Backoff {
     done_ms: u64,
     failed_ms: u64,
     /// Name of the action.
     action: &'static str,
     /// Time for which only this action is not repeated: after success, and after failure.
-    backoff_ms: (u64, u64),
+    repeat_ms: (u64, u64),
 }
 
-impl Rest {
+impl Backoff {
     fn after(action: &Action) -> Self {
         let (done_ms, failed_ms) = match action {
             // The new settings appear only in the next probe that reads the full state.
-            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, DUTY_RETRY_MS),
-            Action::Acknowledge { .. } => (RECONNECT_MS, DUTY_RETRY_MS),
-            Action::LosslessSemiSync { .. } => (SEMI_SYNC_MS, DUTY_RETRY_MS),
+            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, ACTION_RETRY_MS),
+            Action::Acknowledge { .. } => (RECONNECT_MS, ACTION_RETRY_MS),
+            Action::LosslessSemiSync { .. } => (SEMI_SYNC_MS, ACTION_RETRY_MS),
             Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
-            Action::AllowConnections { .. } => (ADMIT_MS, DUTY_RETRY_MS),
-            Action::EmptyCommit => (COMMIT_MS, DUTY_RETRY_MS),
+            Action::AllowConnections { .. } => (CONNECTIONS_MS, ACTION_RETRY_MS),
+            Action::EmptyCommit => (COMMIT_MS, ACTION_RETRY_MS),
             // These actions have their own backoff. Their failure must not delay other actions on the server.
             _ if moves_workload(action) => (0, 0),
-            _ => (0, DUTY_RETRY_MS),
+            _ => (0, ACTION_RETRY_MS),
         };
-        let backoff_ms = match action {
+        let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),
             Action::RestoreEvents { .. } | Action::DisableEvents { .. } => (WORKLOAD_MS, WORKLOAD_MS),
             _ => (0, 0),
         };
-        Self { done_ms, failed_ms, action: action.name(), backoff_ms }
+        Self { done_ms, failed_ms, action: action.name(), repeat_ms }
     }
 }
 
@@ -111,13 +111,13 @@ fn acknowledges(action: &Action) -> bool {
 
 impl<W: World> Cluster<W> {
     /// Starts the actions that can start now. The next reconcile pass plans the others again.
-    pub(super) fn begin_duties(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
+    pub(super) fn start_housekeeping(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
         self.actions.backoff.retain(|_, until| *until > now);
         for duty in duties {
             let backs_off = self.actions.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
             let waits = backs_off || reconnects(&duty.action) && self.actions.reconnecting.is_some();
-            if self.free_at(&duty.server, now) && !waits && self.admits(&duty) {
-                self.start(now, until, duty);
+            if self.is_free(&duty.server, now) && !waits && self.reserve_connections(&duty) {
+                self.start_action(now, until, duty);
             }
         }
     }
@@ -126,36 +126,36 @@ impl<W: World> Cluster<W> {
     /// more urgent is going on.
     pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<Duty>) {
         for duty in self.actions.repairs.allowed(now, due) {
-            if free && self.free_at(&duty.server, now) {
+            if free && self.is_free(&duty.server, now) {
                 if self.actions.repairs.tried(now, &duty.server) {
                     tracing::warn!(cluster = %self.key, server = %duty.server, "{}: the last attempt at its repair for now", duty.server);
                 }
-                self.start(now, until, duty);
+                self.start_action(now, until, duty);
             }
         }
     }
 
     /// Counts a planned increase of a primary's `max_connections`, and returns whether the total stays within
-    /// `ADMITTED_MAX`. Returns true for any other action.
-    fn admits(&mut self, duty: &Duty) -> bool {
+    /// `CONNECTIONS_ADDED_MAX`. Returns true for any other action.
+    fn reserve_connections(&mut self, duty: &Duty) -> bool {
         let Action::AllowConnections { more } = duty.action else { return true };
-        let before = self.actions.admitted.take().filter(|(server, _)| *server == duty.server);
+        let before = self.actions.connections_added.take().filter(|(server, _)| *server == duty.server);
         let before = before.map_or(0, |(_, before)| before);
-        let all = before.saturating_add(more);
-        let few = all <= ADMITTED_MAX;
-        self.actions.admitted = Some((duty.server.clone(), if few { all } else { before }));
-        few
+        let total = before.saturating_add(more);
+        let within_limit = total <= CONNECTIONS_ADDED_MAX;
+        self.actions.connections_added = Some((duty.server.clone(), if within_limit { total } else { before }));
+        within_limit
     }
 
     /// Checks whether a server has no running action or backoff, and was probed after another process's recovery last
     /// ended.
-    pub(super) fn free_at(&self, server: &ServerAddr, now: Mono) -> bool {
-        let fresh = self.snapshot.last(server).is_none_or(|seen| seen.began() >= self.reads.settled);
+    pub(super) fn is_free(&self, server: &ServerAddr, now: Mono) -> bool {
+        let fresh = self.snapshot.last(server).is_none_or(|seen| seen.began() >= self.reads.settled_at);
         fresh && self.actions.busy.get(server).is_none_or(|until| *until <= now)
     }
 
     /// Starts one action on a server in the background. Leadership is guaranteed up to the time `until`.
-    pub(super) fn start(&mut self, now: Mono, until: Mono, duty: Duty) {
+    pub(super) fn start_action(&mut self, now: Mono, until: Mono, duty: Duty) {
         let Duty { server, action, reason } = duty;
         if reconnects(&action) {
             self.actions.reconnecting = Some(server.clone());
@@ -167,27 +167,27 @@ impl<W: World> Cluster<W> {
         if acknowledges(&action) {
             self.snapshot.ledger.begins(&server);
         }
-        let rest = Rest::after(&action);
-        self.actions.busy.insert(server.clone(), now.plus_ms(DUTY_MS.saturating_add(DUTY_RETRY_MS)));
+        let backoff = Backoff::after(&action);
+        self.actions.busy.insert(server.clone(), now.plus_ms(ACTION_TIMEOUT_MS.saturating_add(ACTION_RETRY_MS)));
         tracing::info!(cluster = %self.key, server = %server, "{server}: {}: {reason}", action.name());
         let world = Arc::clone(&self.world);
         // The action must end before the next leader can start acting.
-        let budget_ms = DUTY_MS.min(until.since_ms(now));
+        let budget_ms = ACTION_TIMEOUT_MS.min(until.since_ms(now));
         let act = async move {
             // Time for which this process was paused counts against the timeout.
             let late_ms = world.now().since_ms(now);
             let result = world.act(&server, action, budget_ms.saturating_sub(late_ms)).await;
-            Done::Duty(server, rest, result)
+            Completion::Action(server, backoff, result)
         };
         self.actions.running = self.actions.running.saturating_add(1);
-        self.side.push(act.boxed());
+        self.background.push(act.boxed());
     }
 
-    pub(super) fn duty_done(
+    pub(super) fn action_finished(
         &mut self,
         now: Mono,
         addr: &ServerAddr,
-        rest: Rest,
+        backoff: Backoff,
         result: Result<Box<Observation>, ActionError>,
     ) {
         self.actions.running = self.actions.running.saturating_sub(1);
@@ -199,14 +199,14 @@ impl<W: World> Cluster<W> {
         if self.actions.reconnecting.as_ref() == Some(addr) {
             self.actions.reconnecting = None;
         }
-        let backoff_ms = if result.is_ok() { rest.backoff_ms.0 } else { rest.backoff_ms.1 };
-        self.actions.backoff.insert((addr.clone(), rest.action), now.plus_ms(backoff_ms));
-        let busy_ms = if result.is_ok() { rest.done_ms } else { rest.failed_ms };
+        let repeat_ms = if result.is_ok() { backoff.repeat_ms.0 } else { backoff.repeat_ms.1 };
+        self.actions.backoff.insert((addr.clone(), backoff.action), now.plus_ms(repeat_ms));
+        let busy_ms = if result.is_ok() { backoff.done_ms } else { backoff.failed_ms };
         self.actions.busy.insert(addr.clone(), now.plus_ms(busy_ms));
         self.relocations.driver.action_finished(now, addr, result.as_ref().err());
         self.operations.action_finished(now, addr, result.as_ref().err());
         match result {
-            Ok(seen) => self.fold_look(addr, Ok(seen)),
+            Ok(seen) => self.apply_probe(addr, Ok(seen)),
             Err(error) => tracing::warn!(cluster = %self.key, server = %addr, "housekeeping failed: {error}"),
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::{
     calm::GAP_MS,
     facts::History,
@@ -25,19 +25,19 @@ use baton_core::{
 const NO_JOBS: &str = "the operator knows no image for Jobs";
 
 /// Value of [`Hold::version`] for a record that was deleted.
-const GONE: &str = "gone";
+const DELETED: &str = "gone";
 /// Time for which the leader waits for a Job whose record it cannot see, in milliseconds. The Job may still hold the
 /// executor lease.
-const UNSEEN_MS: u64 = 10_000;
+const MISSING_RECORD_MS: u64 = 10_000;
 
 /// Placeholder epoch for a read of all records that follows a failed takeover, and does not search for a specific
 /// epoch.
-pub(super) const UNCLAIMED: Epoch = Epoch(0);
+pub(super) const AFTER_FAILED_TAKEOVER: Epoch = Epoch(0);
 
 impl<W: World> Cluster<W> {
     /// Assigns a Job to the new recovery in `machine`, and decides when to hand it over. `request` is the UID of the
     /// user's request, or empty.
-    pub(super) fn employ(&self, machine: &mut Machine, request: &str) {
+    pub(super) fn assign_job(&self, machine: &mut Machine, request: &str) {
         let cause = &machine.record().cause;
         if cause.reopens() || cause.hands_over() {
             // No Job is used for a switchover or for making a read-only primary writable. A Job would not know the
@@ -57,7 +57,7 @@ impl<W: World> Cluster<W> {
 
     /// Plans the handover for a recovery that a previous leader started. The Job that its record names may still be
     /// usable.
-    pub(super) fn employ_again(&self, machine: &mut Machine) {
+    pub(super) fn reassign_job(&self, machine: &mut Machine) {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
         let jobs = self.world.job_for(&machine.record().record, "").is_some();
         if let Some(JobRecord { name, .. }) = job.filter(|_| jobs) {
@@ -72,9 +72,9 @@ impl<W: World> Cluster<W> {
     ///
     /// The leader fetches the record by name before it treats it as deleted. A standby keeps only a record that is
     /// reserved for a Job.
-    pub(super) fn unshown(&self, read: &History) -> Option<(String, Option<Hold>)> {
+    pub(super) fn missing_unfinished(&self, read: &History) -> Option<(String, Option<Hold>)> {
         let (record, hold) = (self.history.unfinished.as_ref()?, &self.history.hold);
-        let stays = !is_shown(record, read) && (hold.is_some() || self.world.leader_until().is_some());
+        let stays = !is_listed(record, read) && (hold.is_some() || self.world.leader_until().is_some());
         stays.then(|| (record.clone(), hold.clone()))
     }
 
@@ -83,44 +83,44 @@ impl<W: World> Cluster<W> {
     ///
     /// If the record was deleted while a Job had it, the leader waits first. The Job notices the deletion only when it
     /// next tries to renew its executor lease.
-    pub(super) fn unclaimed(&mut self, now: Mono, read: &History) {
-        let Some((record, hold)) = self.unshown(read) else {
+    pub(super) fn takeover_failed(&mut self, now: Mono, read: &History) {
+        let Some((record, hold)) = self.missing_unfinished(read) else {
             self.recovery.not_before = now.plus_ms(GAP_MS);
             return;
         };
-        let unseen_ms = self.recovery.gone.since.map_or(0, |since| now.since_ms(since));
-        match hold.filter(|_| !self.recovery.gone.was_own(&record)) {
-            Some(hold) if unseen_ms < hold.patience_ms.max(UNSEEN_MS) => {
-                let patience_ms = hold.patience_ms.max(UNSEEN_MS);
+        let missing_ms = self.recovery.missing.since.map_or(0, |since| now.since_ms(since));
+        match hold.filter(|_| !self.recovery.missing.was_own(&record)) {
+            Some(hold) if missing_ms < hold.patience_ms.max(MISSING_RECORD_MS) => {
+                let patience_ms = hold.patience_ms.max(MISSING_RECORD_MS);
                 let reason = format!("{record} is gone");
-                self.history.hold = Some(Hold { version: GONE.to_owned(), patience_ms, reason });
+                self.history.hold = Some(Hold { version: DELETED.to_owned(), patience_ms, reason });
             }
-            _ if self.write_again(now, &record, read) => {}
+            _ if self.recreate_record(now, &record, read) => {}
             _ => {
-                self.judge_anew(&record);
-                self.start_left(now, &record, read);
+                self.forget_deleted_recovery(&record);
+                self.restart_stopped_receivers(now, &record, read);
             }
         }
     }
 
-    fn judge_anew(&mut self, record: &str) {
+    fn forget_deleted_recovery(&mut self, record: &str) {
         tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is gone, and what it was about is judged anew", self.key);
-        self.none_under_way();
+        self.other_recovery_ended();
         self.history.hold = None;
     }
 
     /// Returns the name of the recovery that is reserved for a Job, as long as its record is visible.
-    pub(super) fn with_a_job(&self) -> Option<String> {
-        let held = self.history.hold.as_ref().is_some_and(|hold| hold.version != GONE);
-        self.history.unfinished.clone().filter(|record| held && is_shown(record, &self.history))
+    pub(super) fn recovery_held_by_job(&self) -> Option<String> {
+        let held = self.history.hold.as_ref().is_some_and(|hold| hold.version != DELETED);
+        self.history.unfinished.clone().filter(|record| held && is_listed(record, &self.history))
     }
 
     /// Restarts the takeover timer if the version of the record that is reserved for a Job has changed. Called after
     /// records are read.
-    pub(super) fn note_hold(&mut self, now: Mono) {
+    pub(super) fn track_hold(&mut self, now: Mono) {
         let version = self.history.hold.as_ref().map(|hold| &hold.version);
-        if self.reads.held.as_ref().map(|(version, _)| version) != version {
-            self.reads.held = version.map(|version| (version.clone(), now));
+        if self.reads.hold_seen.as_ref().map(|(version, _)| version) != version {
+            self.reads.hold_seen = version.map(|version| (version.clone(), now));
         }
     }
 
@@ -128,48 +128,49 @@ impl<W: World> Cluster<W> {
     pub(super) fn resume(&mut self, now: Mono, record: String) {
         let hold = self.history.hold.clone();
         if hold.as_ref().is_some_and(|hold| !self.overdue(hold, now)) {
-            self.refuse_others(now);
+            self.refuse_during_recovery(now);
             return;
         }
-        if hold.as_ref().is_some_and(|hold| hold.version == GONE) {
-            self.judge_anew(&record);
+        if hold.as_ref().is_some_and(|hold| hold.version == DELETED) {
+            self.forget_deleted_recovery(&record);
             return;
         }
         self.recovery.begin_claim(now);
         let (world, executor, key) = (Arc::clone(&self.world), self.executor.clone(), self.key.clone());
         let claim = async move {
             let error = match world.claim(&record, &executor, hold.as_ref()).await {
-                Ok(recovery) => return Done::Claim(Ok(Box::new(recovery))),
+                Ok(recovery) => return Completion::Claim(Ok(Box::new(recovery))),
                 Err(error) => error,
             };
             // The record may have been deleted, or changed because its Job renewed the executor lease.
             match world.history().await {
-                Ok(read) if matches!(error, JournalError::Lost(_)) || is_shown(&record, &read) => {
+                Ok(read) if matches!(error, JournalError::Lost(_)) || is_listed(&record, &read) => {
                     tracing::warn!(cluster = %key, recovery = record, "{key}: {record} is not claimed: {error}");
-                    Done::Read(UNCLAIMED, Ok(Box::new((read, None))))
+                    Completion::Read(AFTER_FAILED_TAKEOVER, Ok(Box::new((read, None))))
                 }
-                _ => Done::Claim(Err(error)),
+                _ => Completion::Claim(Err(error)),
             }
         };
-        self.side.push(claim.boxed());
+        self.background.push(claim.boxed());
     }
 
     fn overdue(&self, hold: &Hold, now: Mono) -> bool {
-        let held = self.reads.held.as_ref().filter(|(version, _)| *version == hold.version);
+        let held = self.reads.hold_seen.as_ref().filter(|(version, _)| *version == hold.version);
         held.is_some_and(|(_, since)| claim::overdue(hold, *since, now))
     }
 
     /// Notes that the recovery was handed to its Job. Until a read shows the record's new version, the leader waits
-    /// `UNSEEN_MS` before taking it back.
-    pub(super) fn left(&mut self, record: &Recovery) {
+    /// `MISSING_RECORD_MS` before taking it back.
+    pub(super) fn delegated_to_job(&mut self, record: &Recovery) {
         let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
         tracing::info!(cluster = %self.key, recovery = record.record, "{}: {} is left to Job {name}", self.key, record.record);
         self.history.unfinished = Some(record.record.clone());
-        self.history.hold = Some(Hold { version: String::new(), patience_ms: UNSEEN_MS, reason: String::new() });
-        self.note_hold(self.world.now());
+        self.history.hold =
+            Some(Hold { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });
+        self.track_hold(self.world.now());
     }
 }
 
-fn is_shown(record: &str, read: &History) -> bool {
+fn is_listed(record: &str, read: &History) -> bool {
     read.past.iter().any(|past| past.name == record)
 }

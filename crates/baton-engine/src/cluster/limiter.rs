@@ -7,34 +7,34 @@ use baton_core::{analysis::Analysis, time::Mono};
 
 /// Longest time for which a recovery holds its permit, in milliseconds. A recovery that takes longer is waiting for
 /// servers, so it releases the permit for another cluster.
-const HELD_MS: u64 = 3000;
+const PERMIT_MAX_MS: u64 = 3000;
 
 /// State of a cluster in the queue for recovery permits.
 #[derive(Debug, Default)]
-pub(super) enum Place {
+pub(super) enum PermitState {
     /// The cluster needs no permit.
     #[default]
-    Aside,
+    NotNeeded,
     /// The cluster is waiting for a permit.
-    Waits,
+    Waiting,
     /// The cluster has held a permit since the given time.
-    Has(#[expect(dead_code, reason = "dropped when it is over")] Turn, Mono),
+    Held(#[expect(dead_code, reason = "dropped when it is over")] Turn, Mono),
 }
 
 impl<W: World> Cluster<W> {
-    pub(super) fn begin_in_turn(&mut self, now: Mono, analysis: &Analysis) {
-        if self.unread(now) {
+    pub(super) fn begin_with_permit(&mut self, now: Mono, analysis: &Analysis) {
+        if self.read_if_epoch_unknown(now) {
             return;
         }
-        if !matches!(self.recovery.place, Place::Has(..)) {
+        if !matches!(self.recovery.permit, PermitState::Held(..)) {
             match self.world.turn(&self.key, self.desired.policy.failover.priority, now) {
-                Some(turn) => self.recovery.place = Place::Has(turn, now),
+                Some(turn) => self.recovery.permit = PermitState::Held(turn, now),
                 None => {
-                    if !matches!(self.recovery.place, Place::Waits) {
+                    if !matches!(self.recovery.permit, PermitState::Waiting) {
                         let (what, server) = (analysis.code.name(), &analysis.server);
                         tracing::warn!(cluster = %self.key, "{what} of {server}: other clusters are recovered first");
                     }
-                    self.recovery.place = Place::Waits;
+                    self.recovery.permit = PermitState::Waiting;
                     return;
                 }
             }
@@ -42,12 +42,14 @@ impl<W: World> Cluster<W> {
         self.begin(now, analysis);
     }
 
-    pub(super) fn end_turn(&mut self, now: Mono) {
+    pub(super) fn release_permit(&mut self, now: Mono) {
         let begun = self.recovery.runner().is_some_and(|runner| !runner.record().phase.promoted());
-        match self.recovery.place {
-            Place::Has(_, since) if !begun || now.since_ms(since) >= HELD_MS => self.recovery.place = Place::Aside,
-            Place::Waits if begun => self.recovery.place = Place::Aside,
-            Place::Aside | Place::Waits | Place::Has(..) => {}
+        match self.recovery.permit {
+            PermitState::Held(_, since) if !begun || now.since_ms(since) >= PERMIT_MAX_MS => {
+                self.recovery.permit = PermitState::NotNeeded
+            }
+            PermitState::Waiting if begun => self.recovery.permit = PermitState::NotNeeded,
+            PermitState::NotNeeded | PermitState::Waiting | PermitState::Held(..) => {}
         }
     }
 }

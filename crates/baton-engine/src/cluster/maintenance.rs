@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::{
     calm::GAP_MS,
     ports::{ActionError, JournalError, World},
@@ -29,7 +29,7 @@ pub(super) trait MaintenanceTask: Sized {
     fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self>;
 
     /// Returns a future that persists the task's current state. Its result must reach [`Driver::persisted`].
-    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Done>;
+    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion>;
 
     /// Returns the write that must precede the `planned` actions, if any. That is the outcome if the task has finished.
     fn required_write(&self, planned: &[Duty]) -> Option<Write>;
@@ -171,21 +171,21 @@ impl<W: World> Cluster<W> {
         planned: Vec<Duty>,
     ) {
         for duty in planned {
-            if self.free_at(&duty.server, now) {
+            if self.is_free(&duty.server, now) {
                 task.action_started(now, &duty.server, duty.action.clone());
-                self.start(now, until, duty);
+                self.start_action(now, until, duty);
             }
         }
     }
 
     pub(super) fn persist_start<T: MaintenanceTask>(&mut self, task: Box<T>) {
-        self.side.push(task.persist(Write::Start, Arc::clone(&self.world)));
+        self.background.push(task.persist(Write::Start, Arc::clone(&self.world)));
         T::driver(self).stage = Stage::Starting(task);
     }
 
     /// Persists the outcome of a task. `since` is the time of the first attempt.
     pub(super) fn persist_outcome<T: MaintenanceTask>(&mut self, task: Box<T>, since: Mono) {
-        self.side.push(task.persist(Write::Outcome, Arc::clone(&self.world)));
+        self.background.push(task.persist(Write::Outcome, Arc::clone(&self.world)));
         T::driver(self).stage = Stage::Finishing { task, since, retry_at: None };
     }
 }

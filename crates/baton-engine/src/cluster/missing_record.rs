@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::{
     facts::History,
     ports::{JournalError, World},
@@ -23,25 +23,25 @@ use baton_core::{
 
 /// In-memory state of an unfinished recovery whose record may be missing.
 #[derive(Debug, Default)]
-pub(super) struct Gone {
+pub(super) struct MissingRecord {
     /// Time since which the record has been missing from all reads.
     pub(super) since: Option<Mono>,
     /// Progress of this process when it stopped executing the recovery. The value survives a late Lease renewal,
     /// because no other process has it. It cannot outlive leadership, because this task ends when the Lease is lost.
-    pub(super) left: Option<Left>,
+    pub(super) interrupted: Option<Interrupted>,
 }
 
-impl Gone {
+impl MissingRecord {
     /// Checks whether this process was executing that recovery itself. If so, no Job held it, even if a lagging watch
     /// shows one.
     pub(super) fn was_own(&self, record: &str) -> bool {
-        self.left.as_ref().is_some_and(|left| left.record == record && !left.to_job)
+        self.interrupted.as_ref().is_some_and(|interrupted| interrupted.record == record && !interrupted.to_job)
     }
 }
 
 /// State of an interrupted recovery, including the replicas whose receivers it left stopped.
 #[derive(Debug)]
-pub(super) struct Left {
+pub(super) struct Interrupted {
     record: String,
     epoch: Epoch,
     stopped: Vec<ServerAddr>,
@@ -54,50 +54,59 @@ pub(super) struct Left {
 impl<W: World> Cluster<W> {
     /// Remembers the progress of a recovery that this process has stopped executing. The record is later fetched by
     /// name to learn whether another process executes it.
-    pub(super) fn note_left(&mut self, runner: &Runner<W>) {
+    pub(super) fn remember_interrupted(&mut self, runner: &Runner<W>) {
         let (stopped, record) = (runner.left_stopped(), runner.record());
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
         if !stopped.is_empty() || halfway.is_some() {
             self.history.unfinished.get_or_insert_with(|| record.record.clone());
             let to_job = runner.may_be_left();
-            self.recovery.gone.left =
-                Some(Left { record: record.record.clone(), epoch: record.epoch, stopped, to_job, halfway });
+            self.recovery.missing.interrupted =
+                Some(Interrupted { record: record.record.clone(), epoch: record.epoch, stopped, to_job, halfway });
         }
     }
 
     /// Recreates the deleted record of a recovery that this process had partly executed, and resumes it. Does nothing
     /// if `read` shows that another recovery has started since. Returns whether the record is being recreated.
-    pub(super) fn write_again(&mut self, now: Mono, record: &str, read: &History) -> bool {
+    pub(super) fn recreate_record(&mut self, now: Mono, record: &str, read: &History) -> bool {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
         let leads = self.world.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();
-        let left =
-            self.recovery.gone.left.as_ref().filter(|left| leads && left.record == record && left.epoch >= newest);
-        let Some(halfway) = left.and_then(|left| left.halfway.clone()) else { return false };
+        let interrupted = self
+            .recovery
+            .missing
+            .interrupted
+            .as_ref()
+            .filter(|interrupted| leads && interrupted.record == record && interrupted.epoch >= newest);
+        let Some(halfway) = interrupted.and_then(|interrupted| interrupted.halfway.clone()) else { return false };
         tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is gone, and cannot be left as it is: it is written again", self.key);
         self.recovery.begin_claim(now);
         let world = Arc::clone(&self.world);
         let begin = async move {
             match world.begin(&halfway).await {
                 // A veto is ignored, because the hooks already ran before the recovery changed any server.
-                Ok(()) | Err(JournalError::Vetoed(_)) => Done::Claim(Ok(halfway)),
-                Err(error) => Done::Claim(Err(error)),
+                Ok(()) | Err(JournalError::Vetoed(_)) => Completion::Claim(Ok(halfway)),
+                Err(error) => Completion::Claim(Err(error)),
             }
         };
-        self.side.push(begin.boxed());
+        self.background.push(begin.boxed());
         true
     }
 
     /// Restarts the receivers that the recovery of the deleted `record` had stopped, as an aborted recovery would. Does
     /// nothing if `read` shows that another recovery has started since.
-    pub(super) fn start_left(&mut self, now: Mono, record: &str, read: &History) {
+    pub(super) fn restart_stopped_receivers(&mut self, now: Mono, record: &str, read: &History) {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
-        let left = self.recovery.gone.left.take().filter(|left| left.record == record && left.epoch >= newest);
+        let interrupted = self
+            .recovery
+            .missing
+            .interrupted
+            .take()
+            .filter(|interrupted| interrupted.record == record && interrupted.epoch >= newest);
         let until = self.world.leader_until().filter(|until| *until > now && read.unfinished.is_none());
-        let Some((left, until)) = left.zip(until) else { return };
-        for server in left.stopped {
+        let Some((interrupted, until)) = interrupted.zip(until) else { return };
+        for server in interrupted.stopped {
             if !self.desired.policy.rebuilding.contains(&server) {
                 let reason = "a recovery whose record is gone had stopped its receiver";
-                self.start(now, until, Duty { server, action: Action::StartReceiver, reason });
+                self.start_action(now, until, Duty { server, action: Action::StartReceiver, reason });
             }
         }
     }

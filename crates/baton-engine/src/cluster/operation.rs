@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
-    Cluster, Done,
+    Cluster, Completion,
     maintenance::{Driver, Exit, MaintenanceTask, Stage, Write},
     target_move::TargetMoves,
 };
@@ -27,9 +27,9 @@ impl MaintenanceTask for Course {
         &mut cluster.operations.driver
     }
 
-    fn persist<W: World>(&self, _: Write, world: Arc<W>) -> BoxFuture<'static, Done> {
+    fn persist<W: World>(&self, _: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
         let report = self.report();
-        async move { Done::Operation(world.report(&report).await) }.boxed()
+        async move { Completion::Operation(world.report(&report).await) }.boxed()
     }
 
     fn required_write(&self, planned: &[Duty]) -> Option<Write> {
@@ -60,29 +60,29 @@ pub(super) struct Operations {
 }
 
 impl Operations {
-    pub(super) fn idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.driver.is_idle() && !self.target_moves.is_running()
     }
 
     /// Returns the name of the operation that may be partly done.
-    pub(super) fn half_done(&self) -> Option<String> {
+    pub(super) fn partly_done(&self) -> Option<String> {
         match &self.driver.stage {
-            Stage::Starting(course) => Some(course.report().name),
-            Stage::Running(course) if course.begun() => Some(course.report().name),
+            Stage::Starting(task) => Some(task.report().name),
+            Stage::Running(task) if task.begun() => Some(task.report().name),
             _ => None,
         }
     }
 
     /// Returns the primary that the current operation asks to make writable.
-    pub(super) fn opening(&self, now: Mono) -> Option<&ServerAddr> {
+    pub(super) fn primary_to_reopen(&self, now: Mono) -> Option<&ServerAddr> {
         match &self.driver.stage {
-            Stage::Running(course) => course.opens(now),
+            Stage::Running(task) => task.opens(now),
             _ => None,
         }
     }
 
     /// Drops the current operation, because this process is no longer the leader.
-    pub(super) fn leave(&mut self) {
+    pub(super) fn abandon(&mut self) {
         (self.driver.stage, self.target_moves) = (Stage::Idle, TargetMoves::default());
     }
 
@@ -97,13 +97,13 @@ impl<W: World> Cluster<W> {
     /// Advances the current operation, or starts the oldest open one. Moving a switchover's target comes before a new
     /// operation. `free` is true if no more urgent work is pending.
     pub(super) fn operate(&mut self, now: Mono, until: Mono, free: bool) {
-        self.refuse_late(now);
+        self.refuse_expired_switchover(now);
         if self.operations.target_moves.is_running() {
             return self.resume_target_move(now, until, free);
         }
         if free && self.operations.driver.may_start(now) {
-            if let Some(target_move) = self.first_move(now) {
-                return self.move_first(now, until, target_move);
+            if let Some(target_move) = self.plan_target_move(now) {
+                return self.advance_target_move(now, until, target_move);
             }
             let ended = &self.operations.ended;
             let open = self.history.operations.iter().flatten().find(|operation| !ended.contains(&operation.uid));
@@ -115,9 +115,9 @@ impl<W: World> Cluster<W> {
         self.advance_task(now, until, free, Self::plan_operation);
     }
 
-    pub(super) fn plan_operation(&self, course: &mut Course) -> Vec<Duty> {
+    pub(super) fn plan_operation(&self, task: &mut Course) -> Vec<Duty> {
         let topology = Topology::of(&self.snapshot);
-        course.pass(&self.snapshot, &topology, &self.desired.policy, self.history.last.as_ref())
+        task.pass(&self.snapshot, &topology, &self.desired.policy, self.history.last.as_ref())
     }
 
     /// Handles the result of writing an operation's progress to its status.
@@ -126,15 +126,15 @@ impl<W: World> Cluster<W> {
         // The start and the outcome are the same kind of write, so the result applies to the current stage.
         let write = if matches!(driver.stage, Stage::Starting(_)) { Write::Start } else { Write::Outcome };
         match driver.persisted(now, write, result) {
-            Some(Exit::NotStarted(course, error)) => {
+            Some(Exit::NotStarted(task, error)) => {
                 driver.back_off(now);
                 if matches!(error, JournalError::Lost(_)) {
-                    self.operations.ended.insert(course.report().uid);
+                    self.operations.ended.insert(task.report().uid);
                 }
-                tracing::warn!(cluster = %self.key, "{}: {} is not carried out now: {error}", self.key, course.report().name);
+                tracing::warn!(cluster = %self.key, "{}: {} is not carried out now: {error}", self.key, task.report().name);
             }
-            Some(Exit::Finished(course)) => {
-                let report = course.report();
+            Some(Exit::Finished(task)) => {
+                let report = task.report();
                 let (key, name, phase, message) = (&self.key, &report.name, report.phase, &report.message);
                 tracing::info!(cluster = %key, operation = name, "{key}: {name}: {phase:?} {message}");
                 self.operations.ended.insert(report.uid);

@@ -26,31 +26,31 @@ impl<W: World> Cluster<W> {
         if !leads || self.history.unfinished.is_some() {
             (schedule.canary, schedule.prepared, schedule.reigned) = (None, None, None);
         }
-        schedule.closes = self.snapshot.primary.clone().filter(|_| leads && self.requests.hands_over());
+        schedule.closes = self.snapshot.primary.clone().filter(|_| leads && self.requests.has_switchover());
         self.outputs.watching.send_if_modified(|old| replace(old, schedule));
     }
 
     /// Replies with a copy of the cluster state. Copying is expensive, so concurrent readers share one copy.
-    pub(super) fn show(&mut self, ask: Ask) {
+    pub(super) fn send_state(&mut self, reply: Ask) {
         // The reader may have stopped waiting.
-        let _unread = ask.send(self.shared());
+        let _unsent = reply.send(self.shared_state());
     }
 
     /// Publishes the cluster state, so that a listing of all clusters does not have to wait for every cluster's task.
-    pub(super) fn publish(&mut self, news: bool) {
+    pub(super) fn publish(&mut self, changed: bool) {
         let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
             age_ms if self.recovery.is_running() => age_ms >= RECOVERING_MS,
-            age_ms => news || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
+            age_ms => changed || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
         };
         if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
-            let picture = self.shared();
+            let picture = self.shared_state();
             self.outputs.picture.send_replace(Some(picture));
         }
     }
 
-    fn shared(&mut self) -> Arc<Picture> {
-        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
-        Arc::clone(self.given.insert(picture))
+    fn shared_state(&mut self) -> Arc<Picture> {
+        let picture = self.cached_state.take().unwrap_or_else(|| Arc::new(self.picture()));
+        Arc::clone(self.cached_state.insert(picture))
     }
 
     fn picture(&self) -> Picture {

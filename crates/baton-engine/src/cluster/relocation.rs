@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
-    Cluster, Done,
+    Cluster, Completion,
     maintenance::{Driver, Exit, MaintenanceTask, Stage, Write},
 };
 use crate::{
@@ -40,14 +40,14 @@ impl MaintenanceTask for Course {
         &mut cluster.relocations.driver
     }
 
-    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Done> {
+    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
         let record = self.record().clone();
         let persist = async move {
             let result = match write {
                 Write::Start => world.begin(&record).await,
                 Write::Outcome => world.save(&record).await,
             };
-            Done::Relocation(write, result)
+            Completion::Relocation(write, result)
         };
         persist.boxed()
     }
@@ -76,19 +76,19 @@ pub(super) struct Relocations {
     /// The last relocation that this process finished, and when. It is used until a read shows the record as finished.
     ended: Option<(Earlier, Mono)>,
     /// Highest record number that was found taken. The next relocation uses a higher one.
-    spoilt: u64,
+    conflicted_number: u64,
 }
 
 impl Relocations {
     /// Returns all relocations known at `now`: those in `read`, and the one that this process has just finished.
     pub(super) fn known(&self, read: &[Earlier], now: Mono) -> Vec<Earlier> {
-        let unread = |(past, _): &&(Earlier, Mono)| {
+        let not_yet_read = |(past, _): &&(Earlier, Mono)| {
             read.iter().all(|known| known.record != past.record || !known.phase.finished())
         };
         let own = self
             .ended
             .as_ref()
-            .filter(unread)
+            .filter(not_yet_read)
             .map(|(past, at)| Earlier { age_ms: past.age_ms.saturating_add(now.since_ms(*at)), ..past.clone() });
         let others = read.iter().filter(|past| own.as_ref().is_none_or(|own| own.record != past.record));
         others.cloned().chain(own.clone()).collect()
@@ -99,19 +99,24 @@ impl<W: World> Cluster<W> {
     /// Starts, takes over or advances the relocation for a failed intermediate primary.
     pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: &Outlook) {
         if !outlook.free || !self.relocations.driver.may_start(now) {
-            return self.advance_task(now, until, outlook.free, |cluster, course: &mut Course| {
-                let called_for = outlook.lost.contains(&course.record().old_primary);
-                course.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), &cluster.desired.policy, called_for)
+            return self.advance_task(now, until, outlook.free, |cluster, relocation: &mut Course| {
+                let called_for = outlook.lost.contains(&relocation.record().old_primary);
+                relocation.pass(
+                    &cluster.snapshot,
+                    &Topology::of(&cluster.snapshot),
+                    &cluster.desired.policy,
+                    called_for,
+                )
             });
         }
         match (self.history.relocating.clone(), &outlook.begin) {
-            (Some(record), _) if !self.closed_here(&record) => self.take_over(record),
+            (Some(record), _) if !self.finished_here(&record) => self.take_over(record),
             (_, Some((analysis, plan))) => self.begin_relocation(self.new_relocation(now, analysis, plan.clone())),
             _ => {}
         }
     }
 
-    fn closed_here(&self, record: &str) -> bool {
+    fn finished_here(&self, record: &str) -> bool {
         self.relocations.ended.as_ref().is_some_and(|(past, _)| past.record == record)
     }
 
@@ -119,7 +124,7 @@ impl<W: World> Cluster<W> {
         let first_sign = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
         let first_sign = first_sign.unwrap_or(now);
         let known = self.relocations.known(&self.history.relocations, now);
-        let number = next_number(&known).max(self.relocations.spoilt.saturating_add(1));
+        let number = next_number(&known).max(self.relocations.conflicted_number.saturating_add(1));
         let beginning = Beginning {
             record: record_name(&self.key.name, number),
             epoch: self.epoch(),
@@ -132,17 +137,18 @@ impl<W: World> Cluster<W> {
         Course::new(now, &self.snapshot, plan, beginning)
     }
 
-    fn begin_relocation(&mut self, course: Course) {
-        let record = course.record();
+    fn begin_relocation(&mut self, relocation: Course) {
+        let record = relocation.record();
         tracing::warn!(cluster = %self.key, recovery = record.record, "{} of {}: its replicas are moved", record.cause.analysis, record.old_primary);
-        self.persist_start(Box::new(course));
+        self.persist_start(Box::new(relocation));
     }
 
     fn take_over(&mut self, record: String) {
         let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
         self.relocations.driver.stage = Stage::Claiming;
-        let claim = async move { Done::RelocationClaim(world.claim(&record, &executor, None).await.map(Box::new)) };
-        self.side.push(claim.boxed());
+        let claim =
+            async move { Completion::RelocationClaim(world.claim(&record, &executor, None).await.map(Box::new)) };
+        self.background.push(claim.boxed());
     }
 
     /// Handles the result of taking over a relocation that another process started.
@@ -158,9 +164,9 @@ impl<W: World> Cluster<W> {
                 self.begin_relocation(Course::resume(*record, now, self.world.wall_ms()));
             }
             Ok(record) => {
-                let mut course = Course::resume(*record, now, self.world.wall_ms());
-                course.recorded(now);
-                self.relocations.driver.stage = Stage::Running(Box::new(course));
+                let mut relocation = Course::resume(*record, now, self.world.wall_ms());
+                relocation.recorded(now);
+                self.relocations.driver.stage = Stage::Running(Box::new(relocation));
             }
             Err(error) => self.relocation_failed(now, &error),
         }
@@ -169,19 +175,19 @@ impl<W: World> Cluster<W> {
     /// Handles the result of a write to a relocation's record.
     pub(super) fn relocation_persisted(&mut self, now: Mono, write: Write, result: Result<(), JournalError>) {
         match self.relocations.driver.persisted(now, write, result) {
-            Some(Exit::NotStarted(mut course, JournalError::Vetoed(reason))) => {
-                tracing::warn!(cluster = %self.key, recovery = course.record().record, "{reason}");
-                course.vetoed(now, reason);
-                self.persist_outcome(course, now);
+            Some(Exit::NotStarted(mut relocation, JournalError::Vetoed(reason))) => {
+                tracing::warn!(cluster = %self.key, recovery = relocation.record().record, "{reason}");
+                relocation.vetoed(now, reason);
+                self.persist_outcome(relocation, now);
             }
-            Some(Exit::NotStarted(course, error)) => {
+            Some(Exit::NotStarted(relocation, error)) => {
                 if matches!(error, JournalError::Lost(_)) {
-                    let number = course.record().record.rsplit('-').next().and_then(|number| number.parse().ok());
-                    self.relocations.spoilt = number.unwrap_or(self.relocations.spoilt);
+                    let number = relocation.record().record.rsplit('-').next().and_then(|number| number.parse().ok());
+                    self.relocations.conflicted_number = number.unwrap_or(self.relocations.conflicted_number);
                 }
                 self.relocation_failed(now, &error);
             }
-            Some(Exit::Finished(course)) => self.relocation_ended(now, course.record()),
+            Some(Exit::Finished(relocation)) => self.relocation_ended(now, relocation.record()),
             None => {}
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::ports::{JournalError, World};
 use baton_core::{
     id::ServerAddr,
@@ -17,16 +17,16 @@ use baton_core::{
 impl<W: World> Cluster<W> {
     /// Returns the next request to answer, and its age in milliseconds. A switchover is withheld while a server is
     /// being moved for a switchover, or while an operation is partly done.
-    pub(super) fn to_answer(&self, now: Mono) -> Option<(&Request, u64)> {
-        let busy = || self.operations.target_moves.is_running() || self.operations.half_done().is_some();
+    pub(super) fn next_request(&self, now: Mono) -> Option<(&Request, u64)> {
+        let busy = || self.operations.target_moves.is_running() || self.operations.partly_done().is_some();
         self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
     /// Refuses a switchover whose deadline has passed while it waited for a partly done operation.
-    pub(super) fn refuse_late(&mut self, now: Mono) {
-        let Some(operation) = self.operations.half_done() else { return };
+    pub(super) fn refuse_expired_switchover(&mut self, now: Mono) {
+        let Some(operation) = self.operations.partly_done() else { return };
         let first = self.requests.first(now).and_then(|(request, open_ms)| Some((request.switchover?, open_ms)));
-        if first.is_some_and(|(wish, open_ms)| open_ms >= wish.patience_ms) {
+        if first.is_some_and(|(options, open_ms)| open_ms >= options.patience_ms) {
             self.refuse(now, format!("an operation is under way: {operation}"));
         }
     }
@@ -61,7 +61,7 @@ impl<W: World> Cluster<W> {
         if !request.gone.is_empty() {
             machine.give_up_on(&request.gone, &self.snapshot, policy);
         }
-        self.employ(&mut machine, &request.uid);
+        self.assign_job(&mut machine, &request.uid);
         self.launch(machine);
     }
 
@@ -85,64 +85,64 @@ impl<W: World> Cluster<W> {
                 }
                 None => world.refuse(&request.record, &reason).await,
             };
-            Done::Refused(Box::new(request), reason, result)
+            Completion::Refused(Box::new(request), reason, result)
         };
-        self.side.push(refuse.boxed());
+        self.background.push(refuse.boxed());
     }
 
     /// Refuses the switchover with this UID, because its target could not be made a direct replica of the primary.
     pub(super) fn refuse_unmoved(&mut self, uid: &str, reason: &str) {
-        let request = self.requests.take_this(uid);
+        let request = self.requests.take_by_uid(uid);
         if let Some((to, request)) = request.and_then(|request| Some((request.candidate.clone()?, request))) {
-            self.tell_checked(request, Checked::unmoved(&to, reason));
+            self.persist_checks(request, Checked::unmoved(&to, reason));
         }
     }
 
     fn check(&mut self, now: Mono, checked: Checked) {
         if let Some(request) = self.requests.take(now) {
-            self.tell_checked(request, checked);
+            self.persist_checks(request, checked);
         }
     }
 
     /// Defers the next switchover until its checks pass, so that it does not block other requests. Reports any new
     /// reason for waiting in its status.
-    pub(super) fn put_off(&mut self, now: Mono, checked: Checked) {
-        if let Some(request) = self.requests.put_off(now, &checked) {
-            self.tell_checked(request, checked);
+    pub(super) fn postpone_switchover(&mut self, now: Mono, checked: Checked) {
+        if let Some(request) = self.requests.postpone(now, &checked) {
+            self.persist_checks(request, checked);
         }
     }
 
     /// Persists the outcome of a switchover's checks.
-    fn tell_checked(&mut self, request: Request, checked: Checked) {
+    fn persist_checks(&mut self, request: Request, checked: Checked) {
         let world = Arc::clone(&self.world);
         let write = async move {
             let result = world.checked(&request, checked).await;
-            Done::Checked(Box::new(request), Box::new(result))
+            Completion::Checked(Box::new(request), Box::new(result))
         };
-        self.side.push(write.boxed());
+        self.background.push(write.boxed());
     }
 
     /// Handles the result of persisting a switchover's checks, and starts the switchover if all of them passed.
-    pub(super) fn checked(&mut self, request: &Request, result: Result<Checked, JournalError>) {
+    pub(super) fn checks_persisted(&mut self, request: &Request, result: Result<Checked, JournalError>) {
         let now = self.world.now();
         let name = &request.record;
         let checked = match result {
             Ok(checked) => checked,
             Err(error) => {
                 tracing::warn!(cluster = %self.key, switchover = name, "{}: {name} waits: {error}", self.key);
-                self.requests.again(&request.uid, now);
+                self.requests.retry_later(&request.uid, now);
                 return;
             }
         };
         if checked.waits {
             tracing::info!(cluster = %self.key, switchover = name, "{}: {name} waits: {}", self.key, checked.objections());
-            return self.requests.give_back(&request.uid);
+            return self.requests.requeue(&request.uid);
         }
-        let wish = request.switchover.filter(|wish| !wish.dry_run);
-        match (checked.servers(), wish) {
-            (Some((from, to)), Some(wish)) => {
+        let options = request.switchover.filter(|options| !options.dry_run);
+        match (checked.servers(), options) {
+            (Some((from, to)), Some(options)) => {
                 tracing::warn!(cluster = %self.key, switchover = name, "{}: {name}: {from} hands over to {to}", self.key);
-                self.hand_over(now, request, (from, to), wish);
+                self.start_switchover(now, request, (from, to), options);
             }
             (Some((_, to)), None) => {
                 tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} could take over", self.key);
@@ -154,22 +154,28 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    fn hand_over(&mut self, now: Mono, request: &Request, (from, to): (&ServerAddr, &ServerAddr), wish: Wish) {
+    fn start_switchover(
+        &mut self,
+        now: Mono,
+        request: &Request,
+        (from, to): (&ServerAddr, &ServerAddr),
+        options: Wish,
+    ) {
         if self.snapshot.primary.as_ref() != Some(from) {
             // The primary was replaced while a hook was running. The request was not meant for the new primary.
             return self.refuse_taken(request.clone(), format!("{from} is not the primary any more"));
         }
         let busy = !self.recovery.is_idle() || self.history.unfinished.is_some();
-        let half_done = self.operations.half_done().is_some();
+        let partly_done = self.operations.partly_done().is_some();
         // Check again. The cluster may have changed while the checks were persisted, for example by another switchover.
-        let now_found = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
-        if busy || half_done || now_found.as_ref().and_then(Checked::servers) != Some((from, to)) {
+        let rechecked = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
+        if busy || partly_done || rechecked.as_ref().and_then(Checked::servers) != Some((from, to)) {
             // Requeue the request, so that it is checked again and refused with the reason. Pin it to this primary,
             // because it was not meant for a later one. Extend its deadline, because the hooks may have used up all its
             // time.
-            self.requests.means(&request.uid, from);
-            self.requests.renew(&request.uid, now);
-            self.requests.again(&request.uid, now);
+            self.requests.pin_to_primary(&request.uid, from);
+            self.requests.extend_deadline(&request.uid, now);
+            self.requests.retry_later(&request.uid, now);
             return;
         }
         let cause = Cause { analysis: SWITCHOVER.to_owned(), server: from.clone(), reason: request.reason.clone() };
@@ -181,7 +187,7 @@ impl<W: World> Cluster<W> {
         record.switchover = Some(Switchover {
             name: request.record.clone(),
             uid: request.uid.clone(),
-            max_block_ms: wish.max_block_ms,
+            max_block_ms: options.max_block_ms,
             requested_by: request.requested_by.clone(),
         });
         record.timings.detected = Some(0);
@@ -189,30 +195,30 @@ impl<W: World> Cluster<W> {
     }
 
     /// Refuses the next request while a recovery is running, because only one recovery may run at a time.
-    pub(super) fn refuse_others(&mut self, now: Mono) {
+    pub(super) fn refuse_during_recovery(&mut self, now: Mono) {
         // A finished record is visible before its finalizers are removed. A request that arrives in between waits and
         // is not refused.
         let running = self.recovery.runner().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
-        let under_way = ours.or_else(|| self.with_a_job());
+        let unfinished = ours.or_else(|| self.recovery_held_by_job());
         let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
-        if let Some((record, uid)) = under_way.zip(first) {
+        if let Some((record, uid)) = unfinished.zip(first) {
             // Pin the request to the current primary. If writing the refusal is delayed, the request must not apply to
             // a later primary.
             if let Some(primary) = &self.snapshot.primary {
-                self.requests.means(&uid, primary);
+                self.requests.pin_to_primary(&uid, primary);
             }
-            let goes_on = self.give_up_on_gone(now);
-            self.refuse(now, format!("another recovery is under way: {record}{goes_on}"));
+            let suffix = self.exclude_gone_servers(now);
+            self.refuse(now, format!("another recovery is under way: {record}{suffix}"));
         }
     }
 
     /// Lets the running recovery proceed without the servers that the next request declares permanently gone
     /// (`goneServers`). Returns the text to append to that request's refusal.
-    fn give_up_on_gone(&mut self, now: Mono) -> &'static str {
+    fn exclude_gone_servers(&mut self, now: Mono) -> &'static str {
         let gone = self.requests.first(now).map(|(request, _)| request.gone.clone()).unwrap_or_default();
-        let there = gone.is_empty() || not_gone(&gone, &self.snapshot).is_some();
-        if there {
+        let inapplicable = gone.is_empty() || not_gone(&gone, &self.snapshot).is_some();
+        if inapplicable {
             return "";
         }
         let Some(runner) = self.recovery.runner_mut() else { return "; delete its Job, then ask again" };
@@ -222,7 +228,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    pub(super) fn refused(&mut self, request: &Request, reason: &str, result: Result<(), JournalError>) {
+    pub(super) fn refusal_persisted(&mut self, request: &Request, reason: &str, result: Result<(), JournalError>) {
         let record = &request.record;
         match result {
             Ok(()) => {
@@ -230,7 +236,7 @@ impl<W: World> Cluster<W> {
             }
             Err(error) => {
                 tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is not refused yet: {error}", self.key);
-                self.requests.again(&request.uid, self.world.now());
+                self.requests.retry_later(&request.uid, self.world.now());
             }
         }
     }

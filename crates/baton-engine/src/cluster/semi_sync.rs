@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::FutureExt;
 
-use super::{Cluster, Done};
+use super::{Cluster, Completion};
 use crate::ports::{JournalError, World};
 use baton_core::{id::ServerAddr, membership::Membership, snapshot::ServerState, time::Mono};
 
@@ -46,20 +46,20 @@ impl<W: World> Cluster<W> {
         let world = Arc::clone(&self.world);
         let write = async move {
             let result = world.members(from.as_ref(), &to).await;
-            Done::Members(to, result)
+            Completion::Members(to, result)
         };
-        self.side.push(write.boxed());
+        self.background.push(write.boxed());
     }
 
     /// Persists the `wanted` set of semi-sync replicas. If recreated pods have changed the addresses of the current
     /// members, persists the new addresses first.
-    pub(super) fn note_members(&mut self, now: Mono, wanted: Option<Membership>) {
+    pub(super) fn update_members(&mut self, now: Mono, wanted: Option<Membership>) {
         let keeps = self.desired.policy.semi_sync.is_some() && !self.recovery.is_running();
         let moved = self.snapshot.ledger.readdressed().filter(|_| keeps);
         // Only a probe that began after another process's recovery ended shows which replicas that recovery attached.
         let fresh = |_: &Membership| {
             let mut answering = self.snapshot.servers.values().filter_map(ServerState::answering);
-            answering.all(|seen| seen.began() >= self.reads.settled)
+            answering.all(|seen| seen.began() >= self.reads.settled_at)
         };
         if let Some(to) = moved.or_else(|| wanted.filter(fresh)) {
             self.write_members(now, to);
@@ -68,7 +68,7 @@ impl<W: World> Cluster<W> {
 
     /// Returns whether the known set of semi-sync replicas is certain to match the persisted one. If not, starts a
     /// compare-and-swap to confirm it.
-    pub(super) fn ackers_are_sure(&mut self, now: Mono) -> bool {
+    pub(super) fn confirm_semi_sync_replicas(&mut self, now: Mono) -> bool {
         let ledger = &self.snapshot.ledger;
         let moved = ledger.readdressed();
         let sure = ledger.certain() && self.semi_sync.write != WriteState::InFlight && moved.is_none();

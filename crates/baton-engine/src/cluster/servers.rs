@@ -17,14 +17,14 @@ use baton_core::{
 
 impl<W: World> Cluster<W> {
     /// Applies a change of the cluster's spec or persisted status.
-    pub(super) fn take_desired(&mut self) {
+    pub(super) fn receive_desired(&mut self) {
         let known = self.epoch();
         let before = std::mem::replace(&mut self.desired, self.inputs.desired.borrow_and_update().clone());
         if before.workload != self.desired.workload {
             self.restore_workload();
         }
         self.snapshot.ledger.renew(self.desired.semi_sync.clone());
-        self.adopt_ackers();
+        self.adopt_semi_sync_replicas();
         if !self.recovery.is_running() && (self.snapshot.primary.is_none() || self.desired.epoch > known) {
             let recorded = recorded_primary(&self.desired, self.history.last.as_ref());
             self.snapshot.follow(recorded.or(self.snapshot.primary.clone()));
@@ -44,7 +44,7 @@ impl<W: World> Cluster<W> {
     ///
     /// A replica that discovery had not found is assumed to come from the spec. It is removed once the spec no longer
     /// lists it, as with a deleted pod.
-    pub(super) fn adopt_ackers(&mut self) {
+    pub(super) fn adopt_semi_sync_replicas(&mut self) {
         self.semi_sync.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
         for addr in self.snapshot.ledger.ackers() {
             let named = !self.desired.known.contains(&addr);
@@ -86,8 +86,8 @@ impl<W: World> Cluster<W> {
 
     /// Applies a probe result to the snapshot. A recreated pod may get the former address of another server, even the
     /// primary's. The two entries are then swapped, so that both servers stay known.
-    pub(super) fn fold_look(&mut self, addr: &ServerAddr, look: Look) {
-        if let Ok(seen) = &look
+    pub(super) fn apply_probe(&mut self, addr: &ServerAddr, probe: Look) {
+        if let Ok(seen) = &probe
             && let Some(was) = pods::came_from(addr, seen, &self.snapshot, &self.desired.policy).cloned()
         {
             pods::exchange(&mut self.snapshot, &was, addr, seen.at);
@@ -95,7 +95,7 @@ impl<W: World> Cluster<W> {
             names.for_each(|name| *name = pods::swapped(name, &was, addr));
             self.history.last.iter_mut().for_each(|last| pods::rename(&mut last.server_uuids, &was, addr));
         }
-        self.snapshot.apply(addr, look);
+        self.snapshot.apply(addr, probe);
     }
 
     /// Recomputes which servers and channels belong to the cluster, and passes any change to the sessions that act on
@@ -186,7 +186,7 @@ impl<W: World> Cluster<W> {
 
     /// Keeps the current addresses of the old and new primary when the last failover's record is read again. The record
     /// holds the addresses that they had when it was written.
-    pub(super) fn keep_names(&self, read: &mut Recovery) {
+    pub(super) fn keep_addresses(&self, read: &mut Recovery) {
         let Some(last) = self.history.last.as_ref().filter(|last| last.record == read.record) else { return };
         let here = |addr: &ServerAddr| self.snapshot.servers.contains_key(addr);
         let known = [&last.old_primary].into_iter().chain(&last.new_primary).cloned();

@@ -22,14 +22,14 @@ pub(super) struct TargetMoves {
 /// One move of a switchover's target.
 #[derive(Debug)]
 pub(super) struct TargetMove {
-    course: Box<Course>,
+    task: Box<Course>,
     /// The target's previous source, or `None` while the target is moved back after a failure.
     from: Option<ServerAddr>,
 }
 
 impl TargetMove {
     fn new(now: Mono, operation: Operation, from: Option<ServerAddr>) -> Self {
-        Self { course: Box::new(Course::hurried(operation, now)), from }
+        Self { task: Box::new(Course::hurried(operation, now)), from }
     }
 }
 
@@ -41,17 +41,17 @@ impl TargetMoves {
     /// Passes the result of an action on a server to the current move.
     pub(super) fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         if let Some(current) = &mut self.current {
-            current.course.acted(now, server, error);
+            current.task.acted(now, server, error);
         }
     }
 }
 
 impl<W: World> Cluster<W> {
     /// Returns the move that the next switchover needs before it can start.
-    pub(super) fn first_move(&mut self, now: Mono) -> Option<TargetMove> {
+    pub(super) fn plan_target_move(&mut self, now: Mono) -> Option<TargetMove> {
         let (request, _) = self.requests.first(now)?;
-        let other = request.server.is_some() && request.server != self.snapshot.primary;
-        if request.problem.is_some() || other {
+        let other_primary = request.server.is_some() && request.server != self.snapshot.primary;
+        if request.problem.is_some() || other_primary {
             // The request will be refused next.
             return None;
         }
@@ -64,7 +64,7 @@ impl<W: World> Cluster<W> {
             return None;
         }
         if let Some(primary) = &self.snapshot.primary {
-            self.requests.means(&uid, primary);
+            self.requests.pin_to_primary(&uid, primary);
         }
         tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} is moved below the primary first", self.key);
         self.operations.target_moves.last_uid = Some(uid.clone());
@@ -77,19 +77,19 @@ impl<W: World> Cluster<W> {
     pub(super) fn resume_target_move(&mut self, now: Mono, until: Mono, free: bool) {
         match self.operations.target_moves.current.take() {
             // The switchover was deleted or already answered, so stop moving its target.
-            Some(current) if current.from.is_some() && !self.requests.is_open(&current.course.report().uid) => {}
-            Some(current) if free => self.move_first(now, until, current),
+            Some(current) if current.from.is_some() && !self.requests.is_open(&current.task.report().uid) => {}
+            Some(current) if free => self.advance_target_move(now, until, current),
             paused => self.operations.target_moves.current = paused,
         }
     }
 
     /// Advances the move of a switchover's target. After the move succeeds, all checks of the switchover run again.
-    pub(super) fn move_first(&mut self, now: Mono, until: Mono, TargetMove { mut course, from }: TargetMove) {
-        let planned = self.plan_operation(&mut course);
-        if course.finished() {
-            let Report { name, uid, phase, message, .. } = course.report();
+    pub(super) fn advance_target_move(&mut self, now: Mono, until: Mono, TargetMove { mut task, from }: TargetMove) {
+        let planned = self.plan_operation(&mut task);
+        if task.finished() {
+            let Report { name, uid, phase, message, .. } = task.report();
             match (phase, from) {
-                (Phase::Succeeded, Some(_)) => self.requests.renew(&uid, now),
+                (Phase::Succeeded, Some(_)) => self.requests.extend_deadline(&uid, now),
                 (_, Some(from)) => {
                     let to = self.requests.candidate(&uid);
                     self.refuse_unmoved(&uid, &message);
@@ -101,10 +101,10 @@ impl<W: World> Cluster<W> {
             }
             return;
         }
-        if course.needs_record(&planned) {
-            course.record();
+        if task.needs_record(&planned) {
+            task.record();
         }
-        self.start_planned(now, until, course.as_mut(), planned);
-        self.operations.target_moves.current = Some(TargetMove { course, from });
+        self.start_planned(now, until, task.as_mut(), planned);
+        self.operations.target_moves.current = Some(TargetMove { task, from });
     }
 }

@@ -19,11 +19,11 @@ struct Leader {
     /// A record of another executor that no watch delivers. If it is unfinished, lists omit it too.
     unseen: Option<Recovery>,
     /// Whether leadership ends as soon as all records have been read.
-    reads_last: bool,
+    deposed_after_read: bool,
     /// Whether reading records fails.
-    deaf: AtomicBool,
+    reads_fail: AtomicBool,
     /// Whether creating records is forbidden.
-    barred: AtomicBool,
+    create_forbidden: AtomicBool,
 }
 
 const SETTINGS_MS: u64 = 2000;
@@ -35,13 +35,13 @@ impl Leader {
     }
 
     /// Returns the time at which the call `what` was first made.
-    fn did(&self, what: &str) -> Option<u64> {
+    fn first_call(&self, what: &str) -> Option<u64> {
         self.done.lock().unwrap().iter().find(|(_, done)| done == what).map(|(at, _)| *at)
     }
 
-    fn hears(&self) -> Result<(), JournalError> {
-        let deaf = self.deaf.load(Ordering::Relaxed);
-        if deaf { Err(JournalError::Unavailable("a test".to_owned())) } else { Ok(()) }
+    fn check_readable(&self) -> Result<(), JournalError> {
+        let reads_fail = self.reads_fail.load(Ordering::Relaxed);
+        if reads_fail { Err(JournalError::Unavailable("a test".to_owned())) } else { Ok(()) }
     }
 }
 
@@ -61,7 +61,7 @@ impl Servers for Leader {
 impl Journal for Leader {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         self.note("begin");
-        if self.barred.load(Ordering::Relaxed) {
+        if self.create_forbidden.load(Ordering::Relaxed) {
             return Err(JournalError::Forbidden("it may not be created".to_owned()));
         }
         if !recovery.hooks.is_empty() {
@@ -77,14 +77,14 @@ impl Journal for Leader {
 
     async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
         self.note("claim");
-        self.hears()?;
-        let under_way = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
-        under_way.ok_or_else(|| JournalError::Lost("it is gone".to_owned()))
+        self.check_readable()?;
+        let unfinished = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
+        unfinished.ok_or_else(|| JournalError::Lost("it is gone".to_owned()))
     }
 
     async fn history(&self) -> Result<History, JournalError> {
         self.note("read");
-        self.hears()?;
+        self.check_readable()?;
         let listed = self.unseen.as_ref().filter(|unseen| unseen.phase.finished());
         let past = listed.map(|last| baton_core::throttle::Past {
             name: last.record.clone(),
@@ -135,7 +135,7 @@ impl Jobs for Leader {
 
 impl Leadership for Leader {
     fn leader_until(&self) -> Option<Mono> {
-        let leads = !self.reads_last || self.did("read").is_none();
+        let leads = !self.deposed_after_read || self.first_call("read").is_none();
         leads.then(|| self.clock.now().plus_ms(2000))
     }
 }
@@ -154,47 +154,47 @@ impl Clock for Leader {
     }
 }
 
-async fn leader(policy: Policy, history: History) -> (Fed, Arc<Leader>) {
+async fn leader(policy: Policy, history: History) -> (Harness, Arc<Leader>) {
     leader_after(None, false, policy, history).await
 }
 
 async fn leader_after(
     unseen: Option<Recovery>,
-    reads_last: bool,
+    deposed_after_read: bool,
     policy: Policy,
     history: History,
-) -> (Fed, Arc<Leader>) {
+) -> (Harness, Arc<Leader>) {
     let started = Instant::now();
     let leader = Arc::new(Leader {
         clock: Standby(started),
         done: Mutex::default(),
         unseen,
-        reads_last,
-        deaf: AtomicBool::default(),
-        barred: AtomicBool::default(),
+        deposed_after_read,
+        reads_fail: AtomicBool::default(),
+        create_forbidden: AtomicBool::default(),
     });
-    (Fed::of(Arc::clone(&leader), started, policy, history).await, leader)
+    (Harness::start_with(Arc::clone(&leader), started, policy, history).await, leader)
 }
 
 /// Feeds probe results for `for_ms`, and then returns the time at which the call `what` was first made, if any.
-async fn did(fed: &mut Fed, leader: &Leader, what: &str, for_ms: u64) -> Option<u64> {
+async fn run_for(task: &mut Harness, leader: &Leader, what: &str, for_ms: u64) -> Option<u64> {
     for _ in 0..for_ms / 100 {
-        fed.look().await;
+        task.probe_all().await;
         sleep(Duration::from_millis(100)).await;
     }
-    leader.did(what)
+    leader.first_call(what)
 }
 
 #[tokio::test(start_paused = true)]
 async fn handover_to_a_job_waits_for_running_housekeeping_actions() {
     let mut policy = policy();
     (policy.failover.by_job, policy.detection.enforce) = (true, true);
-    let (mut fed, leader) = leader(policy, History::default()).await;
-    fed.seen.server("r1").observation.settings.net_timeout_s = 60;
-    did(&mut fed, &leader, "settings begin", 200).await.expect("settings are kept");
-    lose_primary(&mut fed);
-    let left = did(&mut fed, &leader, "leave", 3000).await.expect("it is left");
-    let (begun, ended) = (leader.did("begin").unwrap(), leader.did("settings end").unwrap());
+    let (mut task, leader) = leader(policy, History::default()).await;
+    task.seen.server("r1").observation.settings.net_timeout_s = 60;
+    run_for(&mut task, &leader, "settings begin", 200).await.expect("settings are kept");
+    lose_primary(&mut task);
+    let left = run_for(&mut task, &leader, "leave", 3000).await.expect("it is left");
+    let (begun, ended) = (leader.first_call("begin").unwrap(), leader.first_call("settings end").unwrap());
     assert!(begun < ended, "a failover waits for no housekeeping");
     assert!(left >= ended, "left at {left}, under way until {ended}");
 }
@@ -206,16 +206,16 @@ async fn failover_is_canceled_if_the_primary_recovers_while_hooks_run() {
         let mut policy = policy();
         let on = vec![hook::Event::PreFailover];
         policy.hooks = vec![hook::Wanted { name: "ask".to_owned(), on, aborts: true, waits: true, never: None }];
-        let (mut fed, leader) = leader(policy, History::default()).await;
-        let well = fed.seen.clone();
-        lose_primary(&mut fed);
-        let begun = did(&mut fed, &leader, "begin", 3000).await.expect("it begins");
+        let (mut task, leader) = leader(policy, History::default()).await;
+        let healthy = task.seen.clone();
+        lose_primary(&mut task);
+        let begun = run_for(&mut task, &leader, "begin", 3000).await.expect("it begins");
         if back {
-            fed.seen = well;
+            task.seen = healthy;
         }
-        let did = did(&mut fed, &leader, "something else", HOOKS_MS + 2000).await;
-        assert_eq!(did.is_some(), !back, "{did:?}");
-        assert!(did.is_none_or(|did| did >= begun + HOOKS_MS), "{did:?}");
+        let acted = run_for(&mut task, &leader, "something else", HOOKS_MS + 2000).await;
+        assert_eq!(acted.is_some(), !back, "{acted:?}");
+        assert!(acted.is_none_or(|at| at >= begun + HOOKS_MS), "{acted:?}");
     }
 }
 
@@ -252,30 +252,30 @@ fn request() -> Request {
 
 /// Deletes the record that a Job is executing, and checks that the next failover waits for that Job. `then` causes that
 /// failover.
-async fn after_its_record_is_gone(then: impl FnOnce(&mut Fed) -> History) {
-    let (mut fed, leader) = leader(policy(), held()).await;
-    assert_eq!(did(&mut fed, &leader, "claim", 1000).await, None, "a Job has it");
-    let gone = then(&mut fed);
-    fed.wishes.1.send_replace(gone.clone());
-    let asked = did(&mut fed, &leader, "claim", 4000).await.expect("it is asked for by its name");
-    fed.wishes.1.send_replace(gone);
-    let begun = did(&mut fed, &leader, "begin", 20_000).await.expect("another failover begins");
+async fn after_its_record_is_gone(then: impl FnOnce(&mut Harness) -> History) {
+    let (mut task, leader) = leader(policy(), held()).await;
+    assert_eq!(run_for(&mut task, &leader, "claim", 1000).await, None, "a Job has it");
+    let gone = then(&mut task);
+    task.inputs.1.send_replace(gone.clone());
+    let asked = run_for(&mut task, &leader, "claim", 4000).await.expect("it is asked for by its name");
+    task.inputs.1.send_replace(gone);
+    let begun = run_for(&mut task, &leader, "begin", 20_000).await.expect("another failover begins");
     assert!(begun >= asked + 10_000, "begun after {} ms", begun - asked);
 }
 
 #[tokio::test(start_paused = true)]
 async fn next_failover_waits_for_a_job_whose_record_was_deleted() {
-    after_its_record_is_gone(|fed| {
-        lose_primary(fed);
+    after_its_record_is_gone(|task| {
+        lose_primary(task);
         History::default()
     })
     .await;
     after_its_record_is_gone(|_| History { requests: vec![request()], ..History::default() }).await;
 }
 
-fn lose_primary(fed: &mut Fed) {
-    fed.seen.fail("p", FailureKind::Refused);
-    ["r1", "r2"].into_iter().for_each(|name| fed.seen.lose_source(name));
+fn lose_primary(task: &mut Harness) {
+    task.seen.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.seen.lose_source(name));
 }
 
 #[tokio::test(start_paused = true)]
@@ -283,61 +283,61 @@ async fn recovery_missing_from_the_watch_is_resumed_and_no_second_one_starts() {
     for hold in [None, held().hold] {
         let mut unseen = baton_core::testing::record::recovery(2, "other", &addr("p"));
         unseen.phase = baton_core::recovery::Phase::Fencing;
-        let (mut fed, leader) = leader_after(Some(unseen), false, policy(), History::default()).await;
-        leader.deaf.store(true, Ordering::Relaxed);
-        fed.wishes.1.send_replace(History { hold, ..held() });
-        did(&mut fed, &leader, "", 500).await;
-        fed.wishes.1.send_replace(History::default());
-        lose_primary(&mut fed);
-        did(&mut fed, &leader, "", 300).await;
-        leader.deaf.store(false, Ordering::Relaxed);
-        assert_eq!(did(&mut fed, &leader, "begin", 15_000).await, None);
-        assert!(leader.did("something else").is_some(), "it goes on");
+        let (mut task, leader) = leader_after(Some(unseen), false, policy(), History::default()).await;
+        leader.reads_fail.store(true, Ordering::Relaxed);
+        task.inputs.1.send_replace(History { hold, ..held() });
+        run_for(&mut task, &leader, "", 500).await;
+        task.inputs.1.send_replace(History::default());
+        lose_primary(&mut task);
+        run_for(&mut task, &leader, "", 300).await;
+        leader.reads_fail.store(false, Ordering::Relaxed);
+        assert_eq!(run_for(&mut task, &leader, "begin", 15_000).await, None);
+        assert!(leader.first_call("something else").is_some(), "it goes on");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn deleted_record_does_not_block_the_next_recovery() {
-    let (mut fed, leader) = leader(policy(), History { hold: None, ..held() }).await;
-    lose_primary(&mut fed);
-    did(&mut fed, &leader, "begin", 3000).await.expect("another one begins");
+    let (mut task, leader) = leader(policy(), History { hold: None, ..held() }).await;
+    lose_primary(&mut task);
+    run_for(&mut task, &leader, "begin", 3000).await.expect("another one begins");
 }
 
 #[tokio::test(start_paused = true)]
 async fn request_is_refused_while_a_job_executes_a_recovery() {
     let history = History { requests: vec![request()], ..held() };
-    let (mut fed, leader) = leader(policy(), history).await;
+    let (mut task, leader) = leader(policy(), history).await;
     let refused = "refuse drill: another recovery is under way: shop-2";
-    assert!(did(&mut fed, &leader, refused, 1000).await.is_some());
-    assert_eq!(leader.did("begin"), None);
+    assert!(run_for(&mut task, &leader, refused, 1000).await.is_some());
+    assert_eq!(leader.first_call("begin"), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn refused_switchover_reports_the_failed_check() {
-    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
-    let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(wish), ..request() };
+    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(options), ..request() };
     let busy = "drill fails NothingElseUnderWay: another recovery is under way: shop-2";
-    for (history, told) in [(History::default(), "drill fails InTime: late"), (held(), busy)] {
-        let (mut fed, leader) = leader(policy(), History { requests: vec![late.clone()], ..history }).await;
-        did(&mut fed, &leader, told, 1000).await.expect(told);
+    for (history, expected) in [(History::default(), "drill fails InTime: late"), (held(), busy)] {
+        let (mut task, leader) = leader(policy(), History { requests: vec![late.clone()], ..history }).await;
+        run_for(&mut task, &leader, expected, 1000).await.expect(expected);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
-    let (mut fed, leader) = leader(policy(), History::default()).await;
-    leader.barred.store(true, Ordering::Relaxed);
+    let (mut task, leader) = leader(policy(), History::default()).await;
+    leader.create_forbidden.store(true, Ordering::Relaxed);
     let begun = || leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
-    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
-    let asked = Request { switchover: Some(wish), ..request() };
-    fed.wishes.1.send_replace(History { requests: vec![asked], ..History::default() });
+    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let asked = Request { switchover: Some(options), ..request() };
+    task.inputs.1.send_replace(History { requests: vec![asked], ..History::default() });
     let refused = "drill fails RecordAllowed: it may not be created";
-    did(&mut fed, &leader, refused, 5000).await.expect("it is refused");
+    run_for(&mut task, &leader, refused, 5000).await.expect("it is refused");
     assert_eq!(begun(), 1);
-    lose_primary(&mut fed);
-    did(&mut fed, &leader, "", 12_000).await;
+    lose_primary(&mut task);
+    run_for(&mut task, &leader, "", 12_000).await;
     assert!((3..=4).contains(&begun()), "{}", begun());
-    assert_eq!(fed.view.borrow().as_ref().unwrap().readiness.reason, "RecordForbidden");
+    assert_eq!(task.view.borrow().as_ref().unwrap().readiness.reason, "RecordForbidden");
 }
 
 /// The watches missed the record of the previous failover, and in one case also its epoch. The leader finds the record
@@ -349,28 +349,28 @@ async fn failover_missed_by_the_watch_still_imposes_the_cooldown() {
 }
 
 /// Starts a leader whose predecessor died during a failover. Lists are stale and omit that failover's record.
-async fn after_unlisted(reads_last: bool) -> (Fed, Arc<Leader>) {
+async fn after_unlisted(deposed_after_read: bool) -> (Harness, Arc<Leader>) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("p"));
     (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::recovery::Phase::Fencing);
-    let (mut fed, leader) = leader_after(Some(unseen), reads_last, policy(), History::default()).await;
-    lose_primary(&mut fed);
-    did(&mut fed, &leader, "read", 3000).await.expect("all are read");
-    (fed, leader)
+    let (mut task, leader) = leader_after(Some(unseen), deposed_after_read, policy(), History::default()).await;
+    lose_primary(&mut task);
+    run_for(&mut task, &leader, "read", 3000).await.expect("all are read");
+    (task, leader)
 }
 
 #[tokio::test(start_paused = true)]
 async fn failover_missing_from_a_stale_list_is_resumed_and_not_restarted() {
-    let (mut fed, leader) = after_unlisted(false).await;
-    did(&mut fed, &leader, "claim", 1000).await.expect("it is asked for by its name");
-    did(&mut fed, &leader, "", 5000).await;
+    let (mut task, leader) = after_unlisted(false).await;
+    run_for(&mut task, &leader, "claim", 1000).await.expect("it is asked for by its name");
+    run_for(&mut task, &leader, "", 5000).await;
     let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
     assert_eq!(begins, 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_record_is_taken_over_if_leadership_ends_during_the_read() {
-    let (mut fed, leader) = after_unlisted(true).await;
-    assert_eq!(did(&mut fed, &leader, "claim", 3000).await, None);
+    let (mut task, leader) = after_unlisted(true).await;
+    assert_eq!(run_for(&mut task, &leader, "claim", 3000).await, None);
 }
 
 /// The previous leader may have died while it waited for hooks that can veto the relocation.
@@ -380,9 +380,9 @@ async fn new_leader_begins_a_pending_relocation_again() {
     unseen.record = "shop-relocation-1".to_owned();
     unseen.part = baton_core::recovery::Part::IntermediatePrimary;
     let history = History { relocating: Some(unseen.record.clone()), ..History::default() };
-    let (mut fed, leader) = leader_after(Some(unseen), false, policy(), history).await;
-    let begun = did(&mut fed, &leader, "begin", 2000).await;
-    assert!(leader.did("claim").is_some_and(|claimed| begun >= Some(claimed)), "begun at {begun:?}");
+    let (mut task, leader) = leader_after(Some(unseen), false, policy(), history).await;
+    let begun = run_for(&mut task, &leader, "begin", 2000).await;
+    assert!(leader.first_call("claim").is_some_and(|claimed| begun >= Some(claimed)), "begun at {begun:?}");
 }
 
 /// Fails the primary after a failover that no watch delivered. `begun` is the expected number of attempts to create a
@@ -393,12 +393,12 @@ async fn after_unseen(epoch: Epoch, begun: usize) {
     (unseen.phase, unseen.new_primary) = (baton_core::recovery::Phase::Succeeded, Some(addr("p")));
     let mut policy = policy();
     policy.failover.block_ms = 8000;
-    let (mut fed, leader) = leader_after(Some(unseen), false, policy, History::default()).await;
-    fed.wishes.0.send_modify(|desired| desired.epoch = epoch);
-    fed.seen.fail("p", FailureKind::Silent);
-    ["r1", "r2"].into_iter().for_each(|name| fed.seen.lose_source(name));
-    did(&mut fed, &leader, "read", 3000).await.expect("all are read");
-    did(&mut fed, &leader, "", 5000).await;
+    let (mut task, leader) = leader_after(Some(unseen), false, policy, History::default()).await;
+    task.inputs.0.send_modify(|desired| desired.epoch = epoch);
+    task.seen.fail("p", FailureKind::Silent);
+    ["r1", "r2"].into_iter().for_each(|name| task.seen.lose_source(name));
+    run_for(&mut task, &leader, "read", 3000).await.expect("all are read");
+    run_for(&mut task, &leader, "", 5000).await;
     let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
     assert_eq!(begins, begun, "it was not long ago");
 }

@@ -14,7 +14,7 @@ use baton_core::{
 };
 
 /// Returns the phase of the running recovery, and its record if known. The executor may be another process.
-fn under_way<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> {
+fn running_recovery<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> {
     if let Some(record) = facts.recovering {
         return Some((record.phase, Some(record)));
     }
@@ -24,7 +24,7 @@ fn under_way<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> 
 }
 
 /// Checks whether the running recovery is a switchover.
-fn hands_over(facts: &Facts<'_>) -> bool {
+fn is_switchover(facts: &Facts<'_>) -> bool {
     facts.recovering.map_or(facts.history.switching, |record| record.cause.hands_over())
 }
 
@@ -34,13 +34,15 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
         let seen = snapshot.servers.get(addr).and_then(|state| state.answering());
         seen.map(|seen| seen.settings.writable())
     };
-    match under_way(facts) {
+    match running_recovery(facts) {
         // A pending recovery changes nothing until its hooks have agreed.
         Some((Phase::Pending, _)) | None => {}
         // In a switchover, clients keep writing to the old primary until the new one is ready, and again if the
         // switchover is aborted.
         Some((phase, record))
-            if !phase.promoted() && hands_over(facts) && record.is_none_or(|record| record.new_primary.is_none()) =>
+            if !phase.promoted()
+                && is_switchover(facts)
+                && record.is_none_or(|record| record.new_primary.is_none()) =>
         {
             let server = record.map(|record| &record.old_primary).or(primary)?.clone();
             return (accepts(&server) == Some(true)).then_some(Writer { server, epoch: facts.epoch, sure: false });
@@ -57,7 +59,7 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
     let server = primary?.clone();
     let others = || snapshot.servers.keys().filter(|addr| **addr != server);
     match accepts(&server) {
-        Some(true) => Some(Writer { server, epoch: facts.epoch, sure: under_way(facts).is_none() }),
+        Some(true) => Some(Writer { server, epoch: facts.epoch, sure: running_recovery(facts).is_none() }),
         Some(false) => None,
         // A primary that Baton cannot reach may still serve clients. Keep them there unless another server is writable.
         None if others().any(|addr| accepts(addr) == Some(true)) => None,
@@ -72,7 +74,7 @@ pub(super) fn readers(
     topology: &Topology,
     quarantined: &[Quarantined],
 ) -> Option<BTreeSet<ServerAddr>> {
-    let moving = under_way(facts).is_some();
+    let moving = running_recovery(facts).is_some();
     let policy = &facts.desired.policy;
     readers::readers(&Scene { snapshot, topology, policy, quarantined, moving }, facts.readers)
 }
@@ -93,7 +95,7 @@ mod tests {
     };
 
     /// Returns the host name of the write target and its `sure` flag, while this process executes `record`.
-    fn of(cluster: &mut Cluster, record: Option<&Recovery>, history: &History) -> Option<(String, bool)> {
+    fn write_target(cluster: &mut Cluster, record: Option<&Recovery>, history: &History) -> Option<(String, bool)> {
         let (snapshot, desired) = (cluster.look(), Desired::new(policy(), None, Epoch(7)));
         let facts = Facts {
             desired: &desired,
@@ -121,13 +123,13 @@ mod tests {
     #[test]
     fn clients_stay_with_a_primary_that_only_baton_cannot_reach() {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
-        assert_eq!(of(&mut cluster, None, &none), is("p", true));
+        assert_eq!(write_target(&mut cluster, None, &none), is("p", true));
         cluster.fail("p", FailureKind::Silent);
-        assert_eq!(of(&mut cluster, None, &none), is("p", false));
+        assert_eq!(write_target(&mut cluster, None, &none), is("p", false));
         // Another operator has promoted `r1`, and this operator cannot read that record.
         cluster.server("r1").observation.settings.read_only = false;
         cluster.server("r1").observation.settings.super_read_only = false;
-        assert_eq!(of(&mut cluster, None, &none), None);
+        assert_eq!(write_target(&mut cluster, None, &none), None);
     }
 
     #[test]
@@ -135,15 +137,15 @@ mod tests {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
         let mut record = recovery(7, "a", &addr("p"));
         record.phase = Phase::Pending;
-        assert_eq!(of(&mut cluster, Some(&record), &none), is("p", false), "a hook may refuse it");
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), is("p", false), "a hook may refuse it");
         record.phase = Phase::Fencing;
-        assert_eq!(of(&mut cluster, Some(&record), &none), None);
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), None);
         (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
         record.timings = Timings { writable: Some(400), ..Timings::default() };
-        assert_eq!(of(&mut cluster, Some(&record), &none), None, "it was fenced again since");
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), None, "it was fenced again since");
         cluster.server("r1").observation.settings.read_only = false;
         cluster.server("r1").observation.settings.super_read_only = false;
-        assert_eq!(of(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be changed");
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be changed");
     }
 
     /// The target may have to catch up first, and an aborted switchover must not drop client connections.
@@ -161,13 +163,13 @@ mod tests {
         };
         for (record, history) in [(Some(&record), &none), (None, &elsewhere)] {
             cluster.server("p").observation.settings.super_read_only = false;
-            assert_eq!(of(&mut cluster, record, history), is("p", false));
+            assert_eq!(write_target(&mut cluster, record, history), is("p", false));
             cluster.server("p").observation.settings.super_read_only = true;
-            assert_eq!(of(&mut cluster, record, history), None);
+            assert_eq!(write_target(&mut cluster, record, history), None);
         }
         cluster.server("p").observation.settings.super_read_only = false;
         record.new_primary = Some(addr("r1"));
-        assert_eq!(of(&mut cluster, Some(&record), &none), None);
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), None);
     }
 
     #[test]
@@ -179,8 +181,8 @@ mod tests {
             let last = phase.promoted().then(|| Recovery { phase, ..record.clone() });
             History { past: vec![past], unfinished: Some(record.record.clone()), last, ..History::default() }
         };
-        assert_eq!(of(&mut cluster, None, &history(Phase::Pending)), is("p", false));
-        assert_eq!(of(&mut cluster, None, &history(Phase::Promoting)), None);
-        assert_eq!(of(&mut cluster, None, &history(Phase::Writable)), is("r1", true));
+        assert_eq!(write_target(&mut cluster, None, &history(Phase::Pending)), is("p", false));
+        assert_eq!(write_target(&mut cluster, None, &history(Phase::Promoting)), None);
+        assert_eq!(write_target(&mut cluster, None, &history(Phase::Writable)), is("r1", true));
     }
 }

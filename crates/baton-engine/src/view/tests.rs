@@ -10,7 +10,7 @@ use baton_core::{
     testing::snapshot::{Cluster, addr, policy, transactions},
 };
 
-fn shown(snapshot: &Snapshot, policy: &Policy) -> ClusterView {
+fn status(snapshot: &Snapshot, policy: &Policy) -> ClusterView {
     let desired = Desired::new(policy.clone(), None, Epoch(1));
     let facts = Facts {
         desired: &desired,
@@ -43,13 +43,13 @@ fn status_does_not_change_with_time_or_transactions() {
             seen.channels[0].seconds_behind = Some(last % 2);
         }
         cluster.advance(990);
-        let view = shown(&cluster.look(), &policy());
+        let view = status(&cluster.look(), &policy());
         assert_eq!(*first.get_or_insert(view.clone()), view, "{last}");
     }
-    let said: Vec<_> = first.unwrap().analyses.into_iter().map(|one| one.message).collect();
+    let messages: Vec<_> = first.unwrap().analyses.into_iter().map(|one| one.message).collect();
     let settings = "A replica's settings would delay detecting a failed source, or reconnecting to it \
                     (r1:3306 has a net timeout of 3600 s)";
-    assert_eq!(said, [settings], "what is wrong is named");
+    assert_eq!(messages, [settings], "what is wrong is named");
 }
 
 #[test]
@@ -58,11 +58,14 @@ fn status_reports_why_the_primary_rejects_batons_connection() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
         cluster.fail("p", kind);
-        shown(&cluster.look(), &policy())
+        status(&cluster.look(), &policy())
     };
-    let (told, silent) = (view(FailureKind::Tls), view(FailureKind::Silent).ready.reason);
-    assert_eq!((told.ready.value, told.ready.reason, told.writable.value), (Some(false), "TlsMismatch", None));
-    assert!(told.ready.message.contains("check spec.tls") && silent == "Unreachable", "{}", told.ready.message);
+    let (rejected, silent) = (view(FailureKind::Tls), view(FailureKind::Silent).ready.reason);
+    assert_eq!(
+        (rejected.ready.value, rejected.ready.reason, rejected.writable.value),
+        (Some(false), "TlsMismatch", None)
+    );
+    assert!(rejected.ready.message.contains("check spec.tls") && silent == "Unreachable", "{}", rejected.ready.message);
 }
 
 #[test]
@@ -71,12 +74,12 @@ fn cluster_name_and_domain_from_the_primary_are_shown_only_if_valid() {
     let facts = &mut cluster.server("p").observation.facts;
     (facts.cluster_name, facts.domain) = (Some("shop".to_owned()), Some("shop.example".to_owned()));
     (facts.server_alias, facts.zone) = (Some("blue".to_owned()), Some("a".to_owned()));
-    let view = shown(&cluster.look(), &policy());
+    let view = status(&cluster.look(), &policy());
     assert_eq!((view.name.as_deref(), view.domain.as_deref()), (Some("shop"), Some("shop.example")));
     assert_eq!((view.servers[0].alias.as_deref(), view.servers[0].zone.as_deref()), (Some("blue"), Some("a")));
     let facts = &mut cluster.server("p").observation.facts;
     (facts.cluster_name, facts.domain) = (Some("$(id)".to_owned()), Some("<b>".to_owned()));
-    let view = shown(&cluster.look(), &policy());
+    let view = status(&cluster.look(), &policy());
     assert_eq!((view.name, view.domain), (None, None));
 }
 
@@ -134,7 +137,7 @@ fn writable_is_false_until_promotion_even_if_the_old_primary_is_alive() {
 fn maintenance_is_a_condition() {
     let mut policy = policy();
     policy.maintenance.insert(addr("r1"));
-    let paused = shown(&Cluster::primary_and_replicas(1).look(), &policy).paused;
+    let paused = status(&Cluster::primary_and_replicas(1).look(), &policy).paused;
     assert_eq!((paused.value, paused.reason), (Some(false), "Maintenance"));
     assert!(paused.message.ends_with("r1:3306"), "{}", paused.message);
 }
@@ -144,7 +147,7 @@ fn global_pause_is_reported_separately_from_spec_paused() {
     let mut policy = policy();
     let mut paused = |all: Option<&str>| {
         (policy.paused, policy.all_paused) = (true, all.map(str::to_owned));
-        shown(&Cluster::primary_and_replicas(1).look(), &policy).paused
+        status(&Cluster::primary_and_replicas(1).look(), &policy).paused
     };
     assert_eq!(paused(None), Answer::new(Some(true), "Paused", "no automatic action: spec.paused is set"));
     assert_eq!(paused(Some("ann did it")), Answer::new(Some(true), "AllPaused", "ann did it"));

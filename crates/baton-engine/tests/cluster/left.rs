@@ -85,8 +85,8 @@ async fn deleted_record_is_recreated_if_a_server_may_have_been_promoted() {
     for (phase, again) in [(Phase::Fencing, false), (Phase::Promoting, true)] {
         let mut record = recovery(8, "other", &addr("p"));
         (record.phase, record.new_primary) = (phase, again.then(|| addr("r1")));
-        let under_way = History { unfinished: Some(record.record.clone()), ..History::default() };
-        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", under_way);
+        let unfinished = History { unfinished: Some(record.record.clone()), ..History::default() };
+        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", unfinished);
         *task.world.left.lock().unwrap() = Some(record);
         task.look(30).await;
         assert_eq!(task.begun() > 0, again, "{phase:?}: {:?}", task.acts());
@@ -101,8 +101,8 @@ async fn deleted_record_is_recreated_despite_a_late_lease_renewal_or_a_stale_wat
         let mut record = recovery(8, "other", &addr("p"));
         (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
         let hold = held.then(|| Hold { version: "1".to_owned(), patience_ms: 0, reason: String::new() });
-        let under_way = History { unfinished: Some(record.record.clone()), hold, ..History::default() };
-        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", under_way);
+        let unfinished = History { unfinished: Some(record.record.clone()), hold, ..History::default() };
+        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", unfinished);
         *task.world.left.lock().unwrap() = Some(record);
         for _ in 0..30 {
             let gone = task.world.saved.load(Ordering::Relaxed) > 0;
@@ -151,9 +151,15 @@ async fn read_only_new_primary_gets_its_replicas_and_is_then_made_writable() {
         task.world.saves.store(true, Ordering::Relaxed);
         task.look(10).await;
         let to_p = |action: &Action| matches!(action, Action::Repoint { source, .. } if *source == addr("p"));
-        let led = |name: &str| task.acts().iter().any(|(server, action, _)| *server == addr(name) && to_p(action));
+        let repointed =
+            |name: &str| task.acts().iter().any(|(server, action, _)| *server == addr(name) && to_p(action));
         let same = number == 1 && phase == Phase::Succeeded;
-        assert_eq!((led("a1"), led("old"), task.begun()), (same, same, 0), "{number} {phase:?}: {:?}", task.acts());
+        assert_eq!(
+            (repointed("a1"), repointed("old"), task.begun()),
+            (same, same, 0),
+            "{number} {phase:?}: {:?}",
+            task.acts()
+        );
         if same {
             for name in ["a1", "old"] {
                 task.servers.server(name).observation.channels.clear();

@@ -206,8 +206,8 @@ async fn no_relocation_while_the_primary_is_unreachable_or_in_detect_only_mode()
     task.look(10).await;
     assert_eq!((moves(&task), task.begun()), (Vec::new(), 0));
     let view = task.view.borrow().clone().unwrap();
-    let told = view.servers.iter().find(|server| server.addr == addr("m")).unwrap().problems.join(" ");
-    assert!(told.contains("failover.intermediate is DetectOnly"), "{told}");
+    let problems = view.servers.iter().find(|server| server.addr == addr("m")).unwrap().problems.join(" ");
+    assert!(problems.contains("failover.intermediate is DetectOnly"), "{problems}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -267,12 +267,12 @@ async fn moved_for(ask: impl FnOnce(&mut History)) -> Task {
     task
 }
 
-fn wish(patience_ms: u64) -> Wish {
+fn options(patience_ms: u64) -> Wish {
     Wish { dry_run: false, max_block_ms: 3000, patience_ms }
 }
 
 async fn moved_for_a_switchover() -> Task {
-    moved_for(|history| history.requests = vec![request(Some(addr("below")), Some(wish(3000)))]).await
+    moved_for(|history| history.requests = vec![request(Some(addr("below")), Some(options(3000)))]).await
 }
 
 /// The three attempts to move the server take more than four seconds.
@@ -283,7 +283,7 @@ async fn switchover_waits_for_a_partly_done_operation_until_its_deadline() {
         let asked =
             Operation { name: "move".to_owned(), uid: "2".to_owned(), wanted, begun: false, asked_ms: 0, kept: None };
         let mut task = moved_for(|history| history.operations = Some(vec![asked])).await;
-        task.history.send_modify(|history| history.requests = vec![request(None, Some(wish(patience_ms)))]);
+        task.history.send_modify(|history| history.requests = vec![request(None, Some(options(patience_ms)))]);
         task.look(20).await;
         assert_eq!(task.begun(), 0, "{:?}", task.acts());
         task.look(40).await;
@@ -370,7 +370,7 @@ async fn stalled_new_primary_is_replaced_unless_the_last_failover_was_for_a_stal
 
 /// Returns the servers that a new task probes when the spec lists only `p`, which is dead. No responding server reports
 /// the others, and `r1` is the current primary.
-async fn looked_at(follow: bool) -> Vec<ServerAddr> {
+async fn probed_servers(follow: bool) -> Vec<ServerAddr> {
     let servers = snapshot::Cluster::primary_and_replicas(3);
     let task = Task::start_with(servers, "r1", History::default(), |desired| {
         desired.policy.servers.retain(|server, _| *server == addr("p"));
@@ -384,6 +384,6 @@ async fn looked_at(follow: bool) -> Vec<ServerAddr> {
 
 #[tokio::test(start_paused = true)]
 async fn previously_discovered_servers_are_probed_from_startup() {
-    assert_eq!(looked_at(true).await, ["p", "r1", "r2"].map(addr));
-    assert_eq!(looked_at(false).await, [addr("p")], "the owner alone says who belongs to it");
+    assert_eq!(probed_servers(true).await, ["p", "r1", "r2"].map(addr));
+    assert_eq!(probed_servers(false).await, [addr("p")], "the owner alone says who belongs to it");
 }

@@ -24,7 +24,7 @@ fn pod(name: &str) -> (ServerAddr, ServerFacts) {
 }
 
 /// Recreates the pod `was` at the address `now`. Its host name changes too, as for a pod of a Deployment.
-fn make_anew(task: &mut Task, was: &str, now: &str) {
+fn recreate(task: &mut Task, was: &str, now: &str) {
     let mut same = task.servers.server(was).clone();
     same.failure = None;
     now.clone_into(&mut same.observation.identity.hostname);
@@ -37,7 +37,7 @@ fn make_anew(task: &mut Task, was: &str, now: &str) {
 
 /// Returns a persisted semi-sync set with UUIDs. `source` gets the first UUID, and the replicas in `ackers` get the
 /// following ones.
-fn written(source: &str, ackers: &[&str]) -> Membership {
+fn membership(source: &str, ackers: &[&str]) -> Membership {
     let all = [source].into_iter().chain(ackers.iter().copied());
     let uuids = all.zip(1..).map(|(name, number)| (addr(name), uuid(number))).collect();
     Membership { source: addr(source), acks: 1, ackers: ackers.iter().map(|name| addr(name)).collect(), uuids }
@@ -54,11 +54,11 @@ async fn a_failover_that_waits_ends_when_the_primary_is_back_at_another_address(
     task.servers.fail("p", FailureKind::Refused);
     ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
     task.look(20).await;
-    let goes_on = |task: &Task| task.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some());
-    assert_eq!((task.begun(), goes_on(&task)), (1, true), "{:?}", task.acts());
-    make_anew(&mut task, "p", "10.0.0.9");
+    let recovering = |task: &Task| task.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some());
+    assert_eq!((task.begun(), recovering(&task)), (1, true), "{:?}", task.acts());
+    recreate(&mut task, "p", "10.0.0.9");
     task.look(40).await;
-    assert!(!goes_on(&task), "{:?}", task.acts());
+    assert!(!recovering(&task), "{:?}", task.acts());
     assert_eq!(task.primary(), Some(addr("10.0.0.9")));
 }
 
@@ -73,12 +73,12 @@ async fn deleted_semi_sync_pod_is_probed_until_the_primary_responds() {
     task.servers.add("10.0.0.9");
     task.servers.fail("10.0.0.9", FailureKind::Silent);
     task.servers.fail("p", FailureKind::Silent);
-    let is_looked_at = |task: &Task| task.watching.borrow().servers.contains_key(&gone);
+    let is_probed = |task: &Task| task.watching.borrow().servers.contains_key(&gone);
     task.look(5).await;
-    assert!(is_looked_at(&task));
+    assert!(is_probed(&task));
     task.servers.server("p").failure = None;
     task.look(5).await;
-    assert!(!is_looked_at(&task));
+    assert!(!is_probed(&task));
 }
 
 /// The user manages semi-sync, so no set of semi-sync replicas is persisted. The operator was restarted too.
@@ -104,13 +104,13 @@ async fn recreated_semi_sync_replica_is_counted_once() {
     servers.semi_sync(1);
     let mut task = Task::start_with(servers, "p", History::default(), |desired| {
         desired.policy.failover.mode = Mode::DetectOnly;
-        desired.semi_sync = Some(written("p", &["r1", "r2"]));
+        desired.semi_sync = Some(membership("p", &["r1", "r2"]));
     });
     task.look(3).await;
     ["p", "r2"].into_iter().for_each(|name| task.servers.fail(name, FailureKind::Refused));
     ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
     task.look(3).await;
-    make_anew(&mut task, "r2", "10.0.0.9");
+    recreate(&mut task, "r2", "10.0.0.9");
     task.look(3).await;
     let found = Durability::found(&task.picture().await.snapshot, &addr("p"));
     assert_eq!((&found.ackers, found.unknown_ackers), (&[addr("r1"), addr("10.0.0.9")].into(), 0), "{found:?}");
@@ -119,30 +119,30 @@ async fn recreated_semi_sync_replica_is_counted_once() {
 /// All pods were recreated, including the operator's. The servers are read-only, and semi-sync is off.
 #[tokio::test(start_paused = true)]
 async fn recreated_primary_is_made_writable_after_its_new_address_is_persisted() {
-    let wish = |desired: &mut Desired| {
+    let configure = |desired: &mut Desired| {
         desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
         desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
         desired.policy.failover.read_only = Mode::Automatic;
-        desired.semi_sync = Some(written("old-p", &["old-r1", "old-r2"]));
+        desired.semi_sync = Some(membership("old-p", &["old-r1", "old-r2"]));
     };
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.server("p").observation.settings.read_only = true;
-    let mut task = Task::start_with(servers, "p", History::default(), wish);
+    let mut task = Task::start_with(servers, "p", History::default(), configure);
     task.world.saves.store(true, Ordering::Relaxed);
     task.look(60).await;
     assert_eq!(task.begun(), 0, "its commits would wait for nobody");
     task.world.keeps.store(true, Ordering::Relaxed);
     task.look(20).await;
-    assert_eq!(*task.world.members.lock().unwrap(), Some(written("p", &["r1", "r2"])));
+    assert_eq!(*task.world.members.lock().unwrap(), Some(membership("p", &["r1", "r2"])));
     assert_eq!(task.begun(), 1, "{:?}", task.acts());
 }
 
 /// Starts a task for three pods with a persisted set of semi-sync replicas.
-fn start(servers: snapshot::Cluster, wish: impl FnOnce(&mut Desired)) -> Task {
+fn start(servers: snapshot::Cluster, configure: impl FnOnce(&mut Desired)) -> Task {
     let task = Task::start_with(servers, "p", History::default(), |desired| {
         desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
-        desired.semi_sync = Some(written("p", &["r1", "r2"]));
-        wish(desired);
+        desired.semi_sync = Some(membership("p", &["r1", "r2"]));
+        configure(desired);
     });
     task.world.saves.store(true, Ordering::Relaxed);
     task.world.keeps.store(true, Ordering::Relaxed);
@@ -224,7 +224,7 @@ async fn primary_is_made_writable_at_its_new_address_when_a_replica_took_the_old
         desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
         desired.policy.failover.read_only = Mode::Automatic;
         desired.primary = Some(addr("r1"));
-        desired.semi_sync = Some(written("r1", &["old-r1", "r2"]));
+        desired.semi_sync = Some(membership("r1", &["old-r1", "r2"]));
     });
     task.look(10).await;
     task.servers.server("p").failure = None;
@@ -244,7 +244,7 @@ async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
     let mut task = Task::start_with(servers, "r1", history, |desired| {
         desired.policy.servers = ["p", "r1"].map(pod).into();
         desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-        desired.semi_sync = Some(written("r1", &["old-r1"]));
+        desired.semi_sync = Some(membership("r1", &["old-r1"]));
     });
     task.look(5).await;
     assert_eq!(task.primary(), Some(addr("r1")));
@@ -297,9 +297,9 @@ async fn replicas_are_repointed_to_the_new_address_of_a_recreated_primary() {
             task.history.send_replace(history());
         }
         let acts = task.acts();
-        let led = |(server, action, _): &(ServerAddr, Action, u64)| {
+        let repointed = |(server, action, _): &(ServerAddr, Action, u64)| {
             *server == addr("r1") && matches!(action, Action::Repoint { source, .. } if *source == addr("p"))
         };
-        assert!(acts.iter().any(led), "{:?}: {acts:?}", last.server_uuids);
+        assert!(acts.iter().any(repointed), "{:?}: {acts:?}", last.server_uuids);
     }
 }

@@ -138,12 +138,12 @@ impl Task {
         Self::start_with(servers, primary, history, |_| {})
     }
 
-    /// Starts a task whose spec lists all servers, after applying `wish` to that spec.
+    /// Starts a task whose spec lists all servers, after applying `configure` to that spec.
     pub fn start_with(
         servers: snapshot::Cluster,
         primary: &str,
         history: History,
-        wish: impl FnOnce(&mut Desired),
+        configure: impl FnOnce(&mut Desired),
     ) -> Self {
         let world = Arc::new(World {
             start: Instant::now(),
@@ -163,7 +163,7 @@ impl Task {
         let mut policy = policy();
         policy.servers = servers.names().iter().map(|name| (addr(name), Default::default())).collect();
         let mut wanted = Desired::new(policy, Some(addr(primary)), Epoch(7));
-        wish(&mut wanted);
+        configure(&mut wanted);
         let (desired, desired_receiver) = watch::channel(wanted);
         let (history, history_receiver) = watch::channel(history);
         let (looks, looks_receiver) = mpsc::channel(64);

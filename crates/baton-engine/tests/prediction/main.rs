@@ -58,9 +58,9 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
         (server.receiver, server.acker) = (stopped.is_none(), acker);
         server
     };
-    for (index, (.., rule, rests)) in shapes.iter().enumerate() {
+    for (index, (.., rule, in_maintenance)) in shapes.iter().enumerate() {
         policy.servers.get_mut(&addr(index + 1)).unwrap().promotion = Some(*rule);
-        if *rests {
+        if *in_maintenance {
             policy.maintenance.insert(addr(index + 1));
         }
     }
@@ -78,7 +78,7 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
 }
 
 /// Returns the prediction for the primary's death, and whether the status reports the cluster as ready for a failover.
-fn foretold(snapshot: Snapshot, policy: &Policy) -> (Prognosis, bool) {
+fn predict(snapshot: Snapshot, policy: &Policy) -> (Prognosis, bool) {
     let history = History::default();
     let view = foresee::decided(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
     let ready = view.readiness.ready;
@@ -92,8 +92,8 @@ proptest! {
     #[test]
     fn predicted_server_is_promoted(shapes in shapes(), wait_count in 0u32..3) {
         let (mut world, before, policy) = world(&shapes, wait_count);
-        let (foretold, ready) = foretold(before, &policy);
-        if !matches!(foretold.reason.as_str(), "Ready" | "Waits") {
+        let (prediction, ready) = predict(before, &policy);
+        if !matches!(prediction.reason.as_str(), "Ready" | "Waits") {
             // No recovery starts in these cases. `crates/baton-engine/tests/cluster/foretold.rs` tests that.
             return Ok(());
         }
@@ -101,10 +101,10 @@ proptest! {
         world.run(&mut machine, 4000, |_| 0);
         let record = machine.record();
         let promoted = record.new_primary.as_ref().filter(|_| record.phase == Phase::Succeeded);
-        prop_assert_eq!(foretold.would_promote.as_ref(), promoted, "{:?}\n{:?}\n{}", foretold, record, world.log.join("\n"));
-        prop_assert_eq!(foretold.does == Deed::FailsOver, promoted.is_some());
-        prop_assert_eq!(ready, promoted.is_some(), "{:?}", foretold);
-        for one in foretold.replicas.iter().filter(|one| !one.fate.starts_with("is left alone")) {
+        prop_assert_eq!(prediction.would_promote.as_ref(), promoted, "{:?}\n{:?}\n{}", prediction, record, world.log.join("\n"));
+        prop_assert_eq!(prediction.does == Deed::FailsOver, promoted.is_some());
+        prop_assert_eq!(ready, promoted.is_some(), "{:?}", prediction);
+        for one in prediction.replicas.iter().filter(|one| !one.fate.starts_with("is left alone")) {
             let lost = record.lost_replicas.contains(&one.server);
             prop_assert_eq!(lost, one.fate.starts_with("is left behind"), "{:?}\n{:?}", one, record);
         }

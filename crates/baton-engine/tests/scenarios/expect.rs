@@ -37,12 +37,12 @@ fn failover(scenario: &Scenario, snapshot: Snapshot, policy: &Policy) -> Result<
         Next::Failover(_) => "begins".to_owned(),
         _ => format!("refused {}", readiness.reason),
     };
-    let judged = readiness.candidates.iter().map(|judged| format!("{}: {}", judged.server.host(), judged.reason));
-    let judged: Vec<_> = judged.collect();
-    if words(&wanted.text) == found && reasons.iter().all(|line| judged.contains(&line.text)) {
+    let candidates = readiness.candidates.iter().map(|one| format!("{}: {}", one.server.host(), one.reason));
+    let candidates: Vec<_> = candidates.collect();
+    if words(&wanted.text) == found && reasons.iter().all(|line| candidates.contains(&line.text)) {
         return Ok(());
     }
-    Err(format!("{}\n  the failover: {found}\n    {}", scenario.title, judged.join("\n    ")))
+    Err(format!("{}\n  the failover: {found}\n    {}", scenario.title, candidates.join("\n    ")))
 }
 
 /// Checks the `expect` section. Codes, servers and actions must match in order, and the evidence must contain the

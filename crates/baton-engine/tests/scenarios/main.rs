@@ -16,10 +16,10 @@ use notation::Scenario;
 fn scenarios() -> Vec<Scenario> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let told = |path: &std::path::PathBuf| {
+    let is_scenario = |path: &std::path::PathBuf| {
         path.extension().is_some_and(|ending| ending == "md") && !path.ends_with("README.md")
     };
-    let mut files: Vec<_> = entries.filter(told).collect();
+    let mut files: Vec<_> = entries.filter(is_scenario).collect();
     files.sort();
     let read = |path: &std::path::PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -36,10 +36,10 @@ fn every_scenario_gives_its_expected_analyses() {
 
 #[test]
 fn every_code_has_a_scenario() {
-    let told: BTreeSet<String> = scenarios().iter().flat_map(expect::codes).collect();
+    let covered: BTreeSet<String> = scenarios().iter().flat_map(expect::codes).collect();
     let known: BTreeSet<String> = Code::ALL.iter().map(|code| code.name().to_owned()).collect();
-    assert_eq!(known.difference(&told).collect::<Vec<_>>(), Vec::<&String>::new(), "codes without a scenario");
-    assert_eq!(told.difference(&known).collect::<Vec<_>>(), Vec::<&String>::new(), "scenarios of unknown codes");
+    assert_eq!(known.difference(&covered).collect::<Vec<_>>(), Vec::<&String>::new(), "codes without a scenario");
+    assert_eq!(covered.difference(&known).collect::<Vec<_>>(), Vec::<&String>::new(), "scenarios of unknown codes");
 }
 
 #[test]

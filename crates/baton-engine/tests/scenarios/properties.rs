@@ -59,7 +59,7 @@ fn any_event() -> impl Strategy<Value = Event> {
     ]
 }
 
-fn happen(cluster: &mut Cluster, event: &Event) {
+fn apply_event(cluster: &mut Cluster, event: &Event) {
     match *event {
         Event::Fail(server, kind) => cluster.fail(NAMES[server], kind),
         Event::Answer(server) => cluster.server(NAMES[server]).failure = None,
@@ -91,7 +91,7 @@ fn play(events: &[Event]) -> Cluster {
     cluster.look();
     for event in events {
         cluster.advance(20);
-        happen(&mut cluster, event);
+        apply_event(&mut cluster, event);
     }
     cluster
 }
@@ -100,7 +100,7 @@ fn failover(snapshot: &Snapshot) -> bool {
     analyse(snapshot, &policy()).iter().any(|analysis| analysis.calls_for_failover())
 }
 
-fn any_story() -> impl Strategy<Value = Vec<Event>> {
+fn any_events() -> impl Strategy<Value = Vec<Event>> {
     prop::collection::vec(any_event(), 1..40)
 }
 
@@ -109,21 +109,21 @@ fn any_death() -> impl Strategy<Value = Vec<Event>> {
     let end = [Event::Fail(0, FailureKind::Refused), Event::LookAll(100)];
     let lost = (1..NAMES.len()).map(|server| Event::Receiver(server, Receiver::Connecting, Some(2003)));
     let end: Vec<_> = end.into_iter().chain(lost).chain([Event::LookAll(100), Event::LookAll(600)]).collect();
-    any_story().prop_map(move |story| story.into_iter().chain(end.clone()).collect())
+    any_events().prop_map(move |events| events.into_iter().chain(end.clone()).collect())
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_same_snapshot_gives_the_same_analyses(story in any_story()) {
-        let snapshot = play(&story).snapshot;
+    fn the_same_snapshot_gives_the_same_analyses(events in any_events()) {
+        let snapshot = play(&events).snapshot;
         prop_assert_eq!(analyse(&snapshot, &policy()), analyse(&snapshot.clone(), &policy()));
     }
 
     #[test]
-    fn no_failover_of_a_primary_that_is_not_gone(story in prop_oneof![any_story(), any_death()]) {
-        let snapshot = play(&story).snapshot;
+    fn no_failover_of_a_primary_that_is_not_gone(events in prop_oneof![any_events(), any_death()]) {
+        let snapshot = play(&events).snapshot;
         if failover(&snapshot) {
             let state = &snapshot.servers[&addr("p")];
             let gone = matches!(state.reach(), Reach::Failing(failure) if !failure.kind.alive());
@@ -142,16 +142,16 @@ proptest! {
     }
 
     #[test]
-    fn replica_that_receives_heartbeats_prevents_a_failover(story in prop_oneof![any_story(), any_death()], who in 1..NAMES.len()) {
-        let mut cluster = play(&story);
+    fn replica_that_receives_heartbeats_prevents_a_failover(events in prop_oneof![any_events(), any_death()], replica in 1..NAMES.len()) {
+        let mut cluster = play(&events);
         // Probe the replica twice. The second probe shows one more heartbeat.
-        let server = cluster.server(NAMES[who]);
+        let server = cluster.server(NAMES[replica]);
         (server.looked_at, server.failure, server.hears) = (true, None, true);
         server.observation.channels[0].receiver = Receiver::Running;
         server.observation.channels[0].receiver_error = None;
-        cluster.look_at(NAMES[who]);
+        cluster.look_at(NAMES[replica]);
         cluster.advance(20);
-        cluster.look_at(NAMES[who]);
+        cluster.look_at(NAMES[replica]);
         prop_assert!(!failover(&cluster.snapshot));
     }
 
@@ -171,8 +171,8 @@ proptest! {
     }
 
     #[test]
-    fn analysis_never_requests_a_stronger_action_than_its_code_allows(story in prop_oneof![any_story(), any_death()]) {
-        for analysis in analyse(&play(&story).snapshot, &policy()) {
+    fn analysis_never_requests_a_stronger_action_than_its_code_allows(events in prop_oneof![any_events(), any_death()]) {
+        for analysis in analyse(&play(&events).snapshot, &policy()) {
             let most = analysis.code.row().act;
             let lesser = most == Act::Failover && analysis.act == Act::Repair;
             prop_assert!(!analysis.evidence.is_empty(), "{analysis:?}");

@@ -33,15 +33,15 @@ pub(crate) fn play(scenario: &Scenario) -> (Snapshot, Policy) {
     if let Some(line) = scenario.lines("primary").first() {
         cluster.snapshot.primary = Some(addr(&line.text));
     }
-    let policy = wishes(scenario);
+    let policy = policy_of(scenario);
     for line in scenario.lines("events") {
-        happen(&mut cluster, &line.text);
+        apply_event(&mut cluster, &line.text);
         cluster.snapshot.rescope(&policy);
     }
     (cluster.snapshot, policy)
 }
 
-fn wishes(scenario: &Scenario) -> Policy {
+fn policy_of(scenario: &Scenario) -> Policy {
     let mut policy = policy();
     for word in scenario.lines("policy").iter().flat_map(|line| line.text.split_whitespace()) {
         match word.split_once('=').unwrap_or((word, "")) {
@@ -60,7 +60,7 @@ fn wishes(scenario: &Scenario) -> Policy {
     policy
 }
 
-fn happen(cluster: &mut Cluster, event: &str) {
+fn apply_event(cluster: &mut Cluster, event: &str) {
     let words: Vec<_> = event.split_whitespace().collect();
     match words.as_slice() {
         ["look"] => drop(cluster.look()),
