@@ -243,7 +243,7 @@ mod tests {
         };
         fail(&mut snapshot, "p");
         snapshot.at = at.plus_ms(DOWN_MS);
-        assert!(!all_servers_down(&snapshot), "a replica answers");
+        assert!(!all_servers_down(&snapshot), "a replica responds");
         fail(&mut snapshot, "r1");
         assert!(!all_servers_down(&snapshot), "the replica has only just failed");
         snapshot.at = at.plus_ms(2 * DOWN_MS);
@@ -293,14 +293,14 @@ mod tests {
         assert!(shows_change(Some(&state), &Err(failure.clone())));
         let mut failing = state.clone();
         failing.apply(Err(failure));
-        assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "it answers again");
-        assert!(!shows_change(None, &Err(failing.failure.unwrap())), "it is none of this cluster");
+        assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "the server responds again");
+        assert!(!shows_change(None, &Err(failing.failure.unwrap())), "the server is not in this cluster");
     }
 
     #[test]
     fn healthy_cluster_skips_passes_for_at_most_two_seconds() {
         let mut scheduler = PassScheduler::new(Mono(0));
-        assert!(scheduler.due(Mono(1), false, true), "nobody knows yet whether it is calm");
+        assert!(scheduler.due(Mono(1), false, true), "the first pass is always due");
         scheduler.pass_ran(Mono(1), true);
         assert!(
             !scheduler.was_paused(Mono(999))
@@ -309,13 +309,13 @@ mod tests {
         );
         assert!(!scheduler.was_paused(Mono(1001)) && !scheduler.due(Mono(1001), false, true));
         scheduler.probed(true);
-        assert!(scheduler.due(Mono(1001), false, true), "the primary was looked at last");
+        assert!(scheduler.due(Mono(1001), false, true), "the primary was probed last");
         scheduler.probed(false);
         assert!(
             !scheduler.due(Mono(2000), false, true) && scheduler.due(Mono(2001), false, true),
-            "a probe in vain, or none"
+            "a pass is due after 2 s in any case"
         );
-        assert!(scheduler.tick_ms(false) * 3 < GAP_MS, "late ticks are no gaps");
+        assert!(scheduler.tick_ms(false) * 3 < GAP_MS, "a late tick must not count as a pause");
         scheduler.pass_ran(Mono(1500), true);
         assert!(scheduler.was_paused(Mono(2002)) && scheduler.due(Mono(2002), false, true), "the process was frozen");
         scheduler.pass_ran(Mono(2002), false);
@@ -333,15 +333,15 @@ mod tests {
     fn steady_state_requires_responding_servers_and_no_failure() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let steady = |snapshot: &Snapshot| is_steady_state(snapshot, &analyse(snapshot, &policy()));
-        assert!(!steady(&cluster.snapshot), "nothing was looked at");
+        assert!(!steady(&cluster.snapshot), "no server was probed");
         assert!(steady(&cluster.look()));
         cluster.server("r1").observation.settings.net_timeout_s = 3600;
-        assert!(steady(&cluster.look()), "a weakness is no failure");
+        assert!(steady(&cluster.look()), "a structural warning is not a failure");
         cluster.server("r1").observation.channels[0].applier_running = false;
         cluster.server("r2").observation.channels[0].applier_running = false;
         assert!(!steady(&cluster.look()));
         cluster.server("r1").observation.channels[0].applier_running = true;
         cluster.fail("r2", FailureKind::Refused);
-        assert!(!steady(&cluster.look()), "nobody says so, but a server does not answer");
+        assert!(!steady(&cluster.look()), "a server does not respond, although no analysis reports it");
     }
 }

@@ -107,7 +107,7 @@ impl<W: World> Carrier<W> {
         self.publish_schedule();
     }
 
-    /// Adds the servers that the record names, and waits up to `FIRST_PROBE_MS` for a first probe result of every server.
+    /// Adds the servers that the record names, and waits up to `FIRST_PROBE_MS` for every server's first probe.
     async fn probe_all(&mut self, record: &Recovery) {
         let candidates = record.candidates.iter().map(|candidate| &candidate.server);
         let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(candidates);

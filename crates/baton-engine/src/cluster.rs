@@ -203,8 +203,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Runs a reconcile pass if one is due. A cluster that was healthy at a recent pass skips it, unless `changed` reports
-    /// a changed input.
+    /// Runs a reconcile pass if one is due. A cluster that was healthy at a recent pass skips it, unless an input has
+    /// `changed`.
     fn reconcile_if_due(&mut self, changed: bool) {
         self.cached_state = None;
         let now = self.world.now();
@@ -383,7 +383,7 @@ impl<W: World> Cluster<W> {
         let now = self.world.now();
         match done {
             Completion::Members(to, result) => self.members_written(to, result),
-            Completion::Action(addr, rest, result) => self.action_finished(now, &addr, rest, result),
+            Completion::Action(addr, backoff, result) => self.action_finished(now, &addr, backoff, result),
             Completion::Claim(result) => self.claim_finished(now, result),
             Completion::Read(epoch, result) => self.records_read(now, epoch, result),
             Completion::Refused(request, reason, result) => self.refusal_persisted(&request, &reason, result),

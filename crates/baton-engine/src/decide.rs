@@ -316,7 +316,7 @@ mod tests {
         assert!(empty(&cluster), "{:?}", problems(&cluster));
         cluster.server("p").observation.executed = Default::default();
         cluster.look();
-        assert!(!empty(&cluster), "nobody has written anything: {:?}", problems(&cluster));
+        assert!(!empty(&cluster), "the primary has no transactions either: {:?}", problems(&cluster));
     }
 
     /// `p` replaced `r1`. `r2` still replicates from `r1`, which has restarted writable.
@@ -334,14 +334,18 @@ mod tests {
         (last.phase, last.new_primary) = (Phase::Succeeded, Some(addr("p")));
         let snapshot = cluster.look();
         let history = History { last: Some(last), ..History::default() };
-        assert_eq!(primary(&snapshot, &History::default()), Some(addr("r1")), "as the topology shows it");
+        assert_eq!(
+            primary(&snapshot, &History::default()),
+            Some(addr("r1")),
+            "without a history, the topology decides"
+        );
         assert_eq!(primary(&snapshot, &history), Some(addr("p")));
         // `p` restarts read-only.
         cluster.server("p").failure = None;
         cluster.server("p").observation.settings.read_only = true;
         assert_eq!(primary(&cluster.look(), &history), Some(addr("p")));
         cluster.follow("p", "r1");
-        assert_eq!(primary(&cluster.look(), &history), Some(addr("r1")), "somebody handed over");
+        assert_eq!(primary(&cluster.look(), &history), Some(addr("r1")), "a user switched over manually");
     }
 
     /// `r1` was replaced two failovers ago, and `r2` still replicates from it.
@@ -376,6 +380,6 @@ mod tests {
             primary(&cluster.look(), &History { past, last: Some(last), ..History::default() })
         };
         assert_eq!(found(false), Some(addr("p")));
-        assert_eq!(found(true), Some(addr("r1")), "somebody handed over");
+        assert_eq!(found(true), Some(addr("r1")), "a user switched over manually");
     }
 }

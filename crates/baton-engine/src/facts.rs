@@ -207,7 +207,7 @@ mod tests {
         let mut history = own();
         let read = Past { acknowledged: true, ..past(Phase::Succeeded) };
         history.renew(History { past: vec![read.clone()], last: Some(done.clone()), ..History::default() }, 0);
-        assert_eq!(history.past, [read], "it is as it was read once that shows it");
+        assert_eq!(history.past, [read], "a read that shows the finished record replaces the local copy");
     }
 
     #[test]

@@ -40,9 +40,9 @@ struct WhatIf<'a> {
 /// # Errors
 /// Returns a message if the cluster has not been probed yet, or if `server` is not one of its servers.
 pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String> {
-    let view = picture.view.as_ref().ok_or("nothing was seen of the cluster yet")?;
+    let view = picture.view.as_ref().ok_or("the cluster has not been probed yet")?;
     let found = view.servers.iter().find(|one| one.addr == *server);
-    let role = found.ok_or_else(|| format!("{server} is no server of the cluster"))?.role;
+    let role = found.ok_or_else(|| format!("{server} is not a server of this cluster"))?.role;
     let known = (view.epoch, view.readers.as_ref());
     let (after, decided) = decided(&picture.policy, &picture.history, known, death::after(&picture.snapshot, server));
     let analyses = analyse(&after, &picture.policy);
@@ -136,14 +136,14 @@ impl WhatIf<'_> {
                 ..predict(readiness.reason, readiness.message.clone())
             },
             Err(reason) => {
-                predict("Waits", format!("a failover would begin, and wait with nobody to write to; {reason}"))
+                predict("Waits", format!("a failover would start but then wait, with no writable primary; {reason}"))
             }
         }
     }
 
     fn running_recovery(&self) -> Option<String> {
         let busy = self.view.recovering.is_some() || self.picture.history.unfinished.is_some();
-        busy.then(|| "another recovery is under way: nothing is begun before it has ended".to_owned())
+        busy.then(|| "another recovery is in progress and must finish first".to_owned())
     }
 
     /// Explains why the failure would not trigger a failover.
@@ -154,19 +154,19 @@ impl WhatIf<'_> {
             .flat_map(|analysis| &analysis.evidence)
             .map(|seen| format!("{} {}", seen.server, seen.saw));
         let saw: Vec<_> = saw.collect();
-        if saw.is_empty() { "nothing would prove its death".to_owned() } else { saw.join("; ") }
+        if saw.is_empty() { format!("no replica could confirm that {} is down", self.server) } else { saw.join("; ") }
     }
 
     /// Predicts what would happen to each replica of the primary, except the promoted one.
     fn replica_outcomes(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
         let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
-            _ if let Some(reason) = self.picture.policy.rests(addr) => format!("is left alone: {reason}"),
+            _ if let Some(reason) = self.picture.policy.rests(addr) => format!("would not be changed: {reason}"),
             (Some(seen), Some(source)) => match candidate::cannot_follow(seen, source, &source.total().union(set)) {
-                Some(reason) => format!("is left behind: {reason}"),
-                None => format!("follows {promoted}"),
+                Some(reason) => format!("could not replicate from the new primary: {reason}"),
+                None => format!("would replicate from {promoted}"),
             },
-            _ => format!("does not answer: it follows {promoted} when it is back, if it can"),
+            _ => format!("does not respond; would replicate from {promoted} once it is back, if possible"),
         };
         let replicas = self.after.replicas_of(self.server).into_iter().filter(|(addr, _)| *addr != promoted);
         replicas.map(|(addr, _)| Fate { server: addr.clone(), fate: fate(addr) }).collect()
@@ -184,7 +184,9 @@ impl WhatIf<'_> {
     fn cooldown_note(&self) -> Option<String> {
         let now = &self.view.readiness;
         let message = &now.message;
-        Reason::Blocked.is(now.reason).then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
+        Reason::Blocked.is(now.reason).then(|| {
+            format!("if the host stopped responding instead, the cooldown would block the failover: {message}")
+        })
     }
 
     /// Returns a note for each server where missing privileges may make a recovery step fail.
@@ -192,7 +194,7 @@ impl WhatIf<'_> {
         let lacking = self.analyses.iter().filter(|analysis| analysis.code == Code::MissingRights);
         let note = |analysis: &Analysis| {
             let saw: Vec<_> = analysis.evidence.iter().map(|seen| seen.saw.as_str()).collect();
-            format!("steps on {} may be refused: it {}", analysis.server, saw.join("; "))
+            format!("recovery steps may fail, because {} {}", analysis.server, saw.join("; "))
         };
         lacking.map(note).collect()
     }
@@ -201,8 +203,8 @@ impl WhatIf<'_> {
         let outlook = &self.decided.outlook;
         let begun = outlook.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
         let primary = self.after.primary.as_ref();
-        let primary_unchanged =
-            primary.map_or("no primary is known".to_owned(), |primary| format!("{primary} stays the primary"));
+        let primary_unchanged = primary
+            .map_or("the primary is unknown".to_owned(), |primary| format!("{primary} would remain the primary"));
         let base = Prognosis { notes: self.consequences(), ..base.clone() };
         let predict = |reason: &str, message: String| Prognosis { reason: reason.to_owned(), message, ..base.clone() };
         match begun {
@@ -211,20 +213,24 @@ impl WhatIf<'_> {
                 does: Deed::MovesReplicas,
                 replicas: plan.orphans.iter().map(relocation_outcome).collect(),
                 hooks: self.hooks(Part::IntermediatePrimary, analysis),
-                ..predict("Ready", format!("{primary_unchanged}; the replicas of {} get another source", self.server))
+                ..predict("Ready", format!("{primary_unchanged}; the replicas of {} would be relocated", self.server))
             },
-            Some(_) if self.picture.policy.paused => predict(Reason::Paused.name(), "the cluster is paused".to_owned()),
-            Some(_) => predict("Busy", "there is something more urgent: its replicas wait".to_owned()),
+            Some(_) if self.picture.policy.paused => {
+                predict(Reason::Paused.name(), "no replica would be relocated because the cluster is paused".to_owned())
+            }
+            Some(_) => {
+                predict("Busy", "the replicas would be relocated only after more urgent work on the primary".to_owned())
+            }
             None => match outlook.reasons.get(self.server) {
                 Some(reason) => predict("HeldBack", format!("{primary_unchanged}; {reason}")),
                 None if outlook.lost.contains(self.server) => match &outlook.begin {
                     Some((first, _)) => predict(
                         "Busy",
-                        format!("{primary_unchanged}; the replicas of {} are moved first", first.server),
+                        format!("{primary_unchanged}; the replicas of {} would be relocated first", first.server),
                     ),
                     None => predict(
                         "HeldBack",
-                        format!("{primary_unchanged}; none of its replicas can follow another server"),
+                        format!("{primary_unchanged}; no replica of the failed server could be relocated"),
                     ),
                 },
                 None => predict(Reason::NothingToDo.name(), primary_unchanged),
@@ -237,18 +243,18 @@ impl WhatIf<'_> {
         let (before, after) = (self.view, &self.decided.view);
         let mut notes = Vec::new();
         if before.durable != after.durable {
-            notes.push(format!("of what is acknowledged then: {}", after.durable.message));
+            notes.push(format!("durability afterward: {}", after.durable.message));
         }
         let readiness = |view: &ClusterView| (view.readiness.ready, view.readiness.would_promote.clone());
         if readiness(before) != readiness(after) {
-            notes.push(format!("if the primary died after it: {}", after.readiness.message));
+            notes.push(format!("if the primary then failed too: {}", after.readiness.message));
         }
         let reads =
             |readers: &Option<BTreeSet<ServerAddr>>| readers.as_ref().is_some_and(|all| all.contains(self.server));
         if reads(&before.readers) && !reads(&after.readers) {
             let left: Vec<_> = after.readers.iter().flatten().map(ToString::to_string).collect();
-            let left = if left.is_empty() { "nobody".to_owned() } else { left.join(", ") };
-            notes.push(format!("clients that read are led to {left}"));
+            let left = if left.is_empty() { "no replica".to_owned() } else { left.join(", ") };
+            notes.push(format!("read traffic would be routed to {left}"));
         }
         notes
     }
@@ -256,9 +262,11 @@ impl WhatIf<'_> {
 
 fn relocation_outcome((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
     let fate = match fate {
-        relocation::Fate::Moves(source) => format!("follows {source}"),
-        relocation::Fate::Waits(reason) => format!("is moved after that: {reason}"),
-        relocation::Fate::Absent(reason) | relocation::Fate::Lost(reason) => format!("stays: {reason}"),
+        relocation::Fate::Moves(source) => format!("would replicate from {source}"),
+        relocation::Fate::Waits(reason) => format!("would be relocated later: {reason}"),
+        relocation::Fate::Absent(reason) | relocation::Fate::Lost(reason) => {
+            format!("would not be relocated: {reason}")
+        }
     };
     Fate { server: addr.clone(), fate }
 }

@@ -46,7 +46,8 @@ pub(super) fn outlook(
     for analysis in analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)) {
         let lost = &analysis.server;
         if policy.failover.intermediate == Mode::DetectOnly {
-            let reason = "its replicas stay with it: failover.intermediate is DetectOnly".to_owned();
+            let reason =
+                "replicas of this server are not relocated because failover.intermediate is DetectOnly".to_owned();
             outlook.reasons.insert(lost.clone(), reason);
             continue;
         }
@@ -54,7 +55,9 @@ pub(super) fn outlook(
         let plan = relocation::plan(snapshot, topology, policy, lost, &Tried::default());
         for (addr, fate) in &plan.orphans {
             if let Fate::Lost(reason) = fate {
-                outlook.reasons.insert(addr.clone(), format!("cannot be moved away from {lost}: {reason}"));
+                outlook
+                    .reasons
+                    .insert(addr.clone(), format!("cannot be relocated from the failed source {lost}: {reason}"));
             }
         }
         let movable = plan.movable();
@@ -63,7 +66,7 @@ pub(super) fn outlook(
         }
         match hold::held(facts.relocations, policy.failover.block_ms, lost, &movable) {
             Some(reason) => {
-                outlook.reasons.insert(lost.clone(), format!("its replicas stay with it: {reason}"));
+                outlook.reasons.insert(lost.clone(), format!("replicas of this server are not relocated: {reason}"));
             }
             None if outlook.begin.is_none() => outlook.begin = Some((analysis.clone(), plan)),
             None => {}

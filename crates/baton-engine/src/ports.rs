@@ -61,10 +61,10 @@ pub trait Leadership: Send + Sync + 'static {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
     /// Another process won the epoch or executes this record, or the record was deleted. The caller must stop acting.
-    #[error("another executor has this recovery: {0}")]
+    #[error("the resource was taken over, changed or deleted: {0}")]
     Lost(String),
     /// The API server was unreachable or returned an error. It is unknown whether the write took effect.
-    #[error("cannot write the record: {0}")]
+    #[error("failed to read or write the resource: {0}")]
     Unavailable(String),
     /// The API server forbade creating the record, so the record does not exist.
     #[error("{0}")]
@@ -162,11 +162,11 @@ impl<T: NoJobs> Jobs for T {
     }
 
     async fn start_job(&self, _: &Recovery) -> Result<(), String> {
-        Err("there are no Jobs".to_owned())
+        Err("this process cannot create Jobs".to_owned())
     }
 
     async fn leave(&self, _: &Recovery) -> Result<(), JournalError> {
-        Err(JournalError::Unavailable("there are no Jobs".to_owned()))
+        Err(JournalError::Unavailable("this process cannot create Jobs".to_owned()))
     }
 }
 

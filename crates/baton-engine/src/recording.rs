@@ -39,10 +39,10 @@ pub struct Recording {
 #[derive(Debug, thiserror::Error)]
 pub enum Unplayable {
     /// The text is not a recording, or is incomplete.
-    #[error("this is no recording of Baton: {0}")]
+    #[error("not a valid Baton recording: {0}")]
     Unreadable(#[from] serde_json::Error),
     /// The recording has a format version that this program does not support.
-    #[error("it is a recording of format {0}, and this program reads {known}: take the version that made it", known = FORMAT)]
+    #[error("unsupported recording format {0} (expected {known}); replay it with the Baton version that recorded it", known = FORMAT)]
     Newer(u32),
 }
 
@@ -101,34 +101,48 @@ impl Recording {
 
 /// Prefixes of the lines that end with an explanation, each with the number of `": "`-separated parts before it.
 /// Recordings store these lines, so the prefixes are part of the format.
-const EXPLAINED: [(&str, usize); 3] = [("failover: ", 2), ("candidate ", 2), ("leaves ", 1)];
+const EXPLAINED: [(&str, usize); 3] = [("failover: ", 2), ("candidate ", 2), ("no action on ", 1)];
 
-fn without_explanation(line: &str) -> Vec<&str> {
+/// Phrases in the recordings of release 6b150e1, with their current wording. They are replaced in this order.
+const REWORDED: [(&str, &str); 8] = [
+    ("the primary is nobody", "the primary is unknown"),
+    ("leaves ", "no action on "),
+    ("does: goes on with ", "action: resume "),
+    ("does: fails over, for ", "action: fail over because of "),
+    ("does: moves the replicas of ", "action: relocate the replicas of "),
+    ("does: opens ", "action: make "),
+    (" again", " writable"),
+    ("does: ", "action: "),
+];
+
+/// Returns the `": "`-separated parts of a line in the current wording, without the explanation.
+fn without_explanation(line: &str) -> Vec<String> {
+    let line = REWORDED.iter().fold(line.to_owned(), |line, (old, new)| line.replacen(old, new, 1));
     let parts = EXPLAINED.iter().find(|(prefix, _)| line.starts_with(prefix)).map_or(usize::MAX, |(_, parts)| *parts);
-    line.split(": ").take(parts).collect()
+    line.split(": ").take(parts).map(str::to_owned).collect()
 }
 
 /// Renders a decision as lines of text. Equal decisions give equal text.
 fn render(decision: &Decision) -> Vec<String> {
     let Decision { view, next, outlook, .. } = decision;
-    let primary = view.primary.as_ref().map_or("nobody".to_owned(), ToString::to_string);
+    let primary = view.primary.as_ref().map_or("unknown".to_owned(), ToString::to_string);
     let mut lines = vec![format!("the primary is {primary}")];
     lines.extend(view.analyses.iter().map(|found| format!("{} of {}", found.code, found.server)));
     lines.push(format!("failover: {}: {}", view.readiness.reason, view.readiness.message));
     let candidates = view.readiness.candidates.iter();
     lines.extend(candidates.map(|one| format!("candidate {}: {:?}: {}", one.server, one.verdict, one.reason)));
     match next {
-        Next::Resume(record) => lines.push(format!("does: goes on with {record}")),
-        Next::Answer(_) => lines.push("does: answers a request".to_owned()),
-        Next::Failover(analysis) => lines.push(format!("does: fails over, for {}", analysis.code.name())),
-        Next::Reopen(analysis) => lines.push(format!("does: opens {} again", analysis.server)),
+        Next::Resume(record) => lines.push(format!("action: resume {record}")),
+        Next::Answer(_) => lines.push("action: handle a request".to_owned()),
+        Next::Failover(analysis) => lines.push(format!("action: fail over because of {}", analysis.code.name())),
+        Next::Reopen(analysis) => lines.push(format!("action: make {} writable", analysis.server)),
         Next::Duties(duties) => {
-            lines.extend(duties.iter().map(|duty| format!("does: {} on {}", duty.action.name(), duty.server)));
+            lines.extend(duties.iter().map(|duty| format!("action: {} on {}", duty.action.name(), duty.server)));
         }
     }
-    lines.extend(outlook.begin.iter().map(|(lost, _)| format!("does: moves the replicas of {}", lost.server)));
-    lines.extend(outlook.repairs.iter().map(|duty| format!("does: {} on {}", duty.action.name(), duty.server)));
-    lines.extend(outlook.reasons.iter().map(|(server, reason)| format!("leaves {server}: {reason}")));
+    lines.extend(outlook.begin.iter().map(|(lost, _)| format!("action: relocate the replicas of {}", lost.server)));
+    lines.extend(outlook.repairs.iter().map(|duty| format!("action: {} on {}", duty.action.name(), duty.server)));
+    lines.extend(outlook.reasons.iter().map(|(server, reason)| format!("no action on {server}: {reason}")));
     lines
 }
 
@@ -162,11 +176,11 @@ mod tests {
             let read = Recording::read(&serde_json::to_string(made).unwrap()).unwrap();
             assert_eq!((read.snapshot.clone(), read.play()), (made.snapshot.clone(), made.decided.clone()));
         }
-        assert!(!healthy.decided.iter().any(|line| line.starts_with("does: ")), "{:?}", healthy.decided);
-        assert!(dead.decided.contains(&"does: fails over, for DeadPrimary".to_owned()), "{:?}", dead.decided);
+        assert!(!healthy.decided.iter().any(|line| line.starts_with("action: ")), "{:?}", healthy.decided);
+        assert!(dead.decided.contains(&"action: fail over because of DeadPrimary".to_owned()), "{:?}", dead.decided);
         let mut other = dead;
         other.policy.maintenance.insert(addr("r1"));
-        assert_ne!(other.play(), other.decided, "another decision is another text");
+        assert_ne!(other.play(), other.decided, "a different decision renders differently");
     }
 
     #[test]
@@ -177,10 +191,18 @@ mod tests {
             ("candidate a:1: Chosen: one text", "candidate a:1: Chosen: another text", true),
             ("candidate a:1: Chosen: text", "candidate a:1: Eligible: text", false),
             ("candidate a:1: Chosen: text", "candidate a:2: Chosen: text", false),
-            ("leaves a:1: one text", "leaves a:1: another text", true),
-            ("leaves a:1: text", "leaves b:1: text", false),
-            ("does: Fence on a:1", "does: Fence on b:1", false),
-            ("does: Fence on a:1", "does: Repoint on a:1", false),
+            ("no action on a:1: text", "no action on b:1: text", false),
+            ("action: Fence on a:1", "action: Fence on b:1", false),
+            ("action: Fence on a:1", "action: Repoint on a:1", false),
+            // The first line of each pair is worded as in release 6b150e1.
+            ("the primary is nobody", "the primary is unknown", true),
+            ("leaves a:1: one text", "no action on a:1: another text", true),
+            ("does: goes on with shop-2", "action: resume shop-2", true),
+            ("does: fails over, for DeadPrimary", "action: fail over because of DeadPrimary", true),
+            ("does: opens a:1 again", "action: make a:1 writable", true),
+            ("does: moves the replicas of a:1", "action: relocate the replicas of a:1", true),
+            ("does: Fence on a:1", "action: Fence on a:1", true),
+            ("does: Fence on a:1", "action: Fence on b:1", false),
         ] {
             assert_eq!(Recording::same_line(one, other), same, "{one} | {other}");
         }
@@ -189,7 +211,7 @@ mod tests {
     #[test]
     fn unreadable_recording_reports_the_reason() {
         let error = |text: &str| Recording::read(text).unwrap_err().to_string();
-        assert!(error("{}").starts_with("this is no recording of Baton: missing field `format`"));
-        assert!(error(r#"{"format": 2}"#).starts_with("it is a recording of format 2, and this program reads 1"));
+        assert!(error("{}").starts_with("not a valid Baton recording: missing field `format`"));
+        assert!(error(r#"{"format": 2}"#).starts_with("unsupported recording format 2 (expected 1)"));
     }
 }

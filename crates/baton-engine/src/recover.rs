@@ -53,7 +53,7 @@ impl<W> std::fmt::Debug for Runner<W> {
 
 /// Error returned when leadership is no longer guaranteed. The next leader resumes the recovery from its record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("leadership is not sure any more")]
+#[error("this process may no longer hold the Lease or the executor lease")]
 pub struct NotLeading;
 
 impl<W: World> Runner<W> {
@@ -183,8 +183,8 @@ impl<W: World> Runner<W> {
         Ok(())
     }
 
-    /// Starts one effect. `lease_left_ms` is the time for which leadership is still guaranteed. No statement is sent to a
-    /// server after that time, so a process that was paused cannot interfere with the next leader when it resumes.
+    /// Starts one effect. `lease_left_ms` is the time for which leadership is still guaranteed. No statement is sent
+    /// to a server after that time, so a process that was paused cannot interfere with the next leader when it resumes.
     fn perform(&mut self, effect: Effect, lease_left_ms: u64) {
         let world = Arc::clone(&self.world);
         match effect {
@@ -370,7 +370,7 @@ mod tests {
     fn delayed_promotion_lock_has_a_shorter_validity() {
         let claim = |valid_ms| Action::Claim { epoch: Epoch(7), valid_ms };
         assert_eq!(deduct_delay(claim(1500), 600), claim(900));
-        assert_eq!(deduct_delay(claim(500), 600), claim(0), "the server refuses it");
+        assert_eq!(deduct_delay(claim(500), 600), claim(0), "the server rejects a promotion lock that has expired");
         assert_eq!(deduct_delay(Action::StopReceiver, 600), Action::StopReceiver);
     }
 }

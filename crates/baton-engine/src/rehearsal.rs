@@ -74,7 +74,7 @@ fn act(
     now: Mono,
 ) -> Result<Box<Observation>, ActionError> {
     let Some(seen) = servers.get_mut(server) else {
-        let failure = Failure { at: now, kind: FailureKind::Refused, message: "nobody is there".to_owned() };
+        let failure = Failure { at: now, kind: FailureKind::Refused, message: "connection refused".to_owned() };
         return Err(ActionError::Contact { server: server.clone(), failure });
     };
     if *action == Action::StopReceiver {

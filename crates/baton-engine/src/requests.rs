@@ -210,10 +210,14 @@ mod tests {
         requests.read(vec![switchover("a", "1", 60_000), switchover("b", "2", 3000)], Mono(0));
         let reported = requests.postpone(Mono(10), &lags("TargetCaughtUp"));
         assert_eq!(reported.map(|request| request.uid), Some("1".to_owned()));
-        assert_eq!(requests.postpone(Mono(20), &lags("TargetCaughtUp")), None, "b has a moment left");
+        assert_eq!(
+            requests.postpone(Mono(20), &lags("TargetCaughtUp")),
+            None,
+            "b is too close to its deadline to report the wait"
+        );
         requests.requeue("1");
-        assert_eq!(first(&requests, 30), Some(("a".to_owned(), 30)), "it was put off before b");
-        assert_eq!(requests.postpone(Mono(30), &lags("TargetCaughtUp")), None, "that was told");
+        assert_eq!(first(&requests, 30), Some(("a".to_owned(), 30)), "a was postponed before b");
+        assert_eq!(requests.postpone(Mono(30), &lags("TargetCaughtUp")), None, "the failed check was already reported");
         assert_eq!(first(&requests, 40), Some(("b".to_owned(), 40)));
         requests.take_by_uid("2");
         assert!(requests.postpone(Mono(50), &lags("PrimaryHealthy")).is_some());
@@ -225,7 +229,7 @@ mod tests {
         requests.read(vec![switchover("a", "1", 5000)], Mono(0));
         let late = || Request { problem: Some(("InTime", "late".to_owned())), ..switchover("a", "1", 3000) };
         requests.read(vec![late()], Mono(5001));
-        assert_eq!(requests.first(Mono(5001)).unwrap().0.problem, None, "its last check is due");
+        assert_eq!(requests.first(Mono(5001)).unwrap().0.problem, None, "the grace period allows one more check");
         requests.read(vec![late()], Mono(8001));
         assert_eq!(requests.first(Mono(8001)).unwrap().0.problem, late().problem);
     }

@@ -35,7 +35,7 @@ struct Standby(Instant);
 
 impl Servers for Standby {
     async fn act(&self, addr: &ServerAddr, _: Action, _: u64) -> Result<Box<Observation>, ActionError> {
-        Err(ActionError::Precondition { server: addr.clone(), reason: "a standby acts on nobody".to_owned() })
+        Err(ActionError::Precondition { server: addr.clone(), reason: "a standby runs no actions".to_owned() })
     }
 }
 
@@ -53,7 +53,7 @@ impl Journal for Standby {
     }
 
     async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
-        panic!("a standby refuses nothing")
+        panic!("a standby must not refuse requests")
     }
 
     async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
@@ -167,7 +167,7 @@ impl Harness {
     async fn wait_for_status(&mut self, wanted: impl Fn(&ClusterView) -> bool) -> u64 {
         let before = self.clock.now();
         let found = self.view.wait_for(|view| view.as_ref().is_some_and(&wanted));
-        timeout(Duration::from_secs(5), found).await.expect("it is shown").unwrap();
+        timeout(Duration::from_secs(5), found).await.expect("the status did not change in time").unwrap();
         self.clock.now().since_ms(before)
     }
 }
@@ -184,7 +184,7 @@ async fn refused_connection_triggers_an_immediate_pass() {
     task.seen.fail("p", FailureKind::Refused);
     task.probe("p").await;
     assert_eq!(task.wait_for_status(|view| has_analysis(view, "UnreachablePrimary")).await, 0);
-    assert!(task.watching.borrow().hurry_ms.is_some(), "everybody is looked at more often");
+    assert!(task.watching.borrow().hurry_ms.is_some(), "all servers are probed at the fast rate");
 }
 
 #[tokio::test(start_paused = true)]
@@ -226,7 +226,7 @@ async fn discovered_replica_is_probed_immediately() {
     let before = task.clock.now();
     task.probe("p").await;
     let found = task.watching.wait_for(|watching| watching.servers.contains_key(&addr("r3")));
-    timeout(Duration::from_secs(5), found).await.expect("it is found").unwrap();
+    timeout(Duration::from_secs(5), found).await.expect("the replica was not discovered in time").unwrap();
     assert_eq!(task.clock.now().since_ms(before), 0);
 }
 

@@ -156,14 +156,14 @@ mod tests {
         let waiting: Vec<_> = wanted.iter().skip(AT_ONCE).collect();
         assert!(asked.drain(AT_ONCE..).all(|turn| turn.is_none()));
         asked.pop();
-        assert!(turns.ask(waiting[1], 0, Mono(100)).is_none(), "another one asked before");
+        assert!(turns.ask(waiting[1], 0, Mono(100)).is_none(), "another cluster asked first");
         assert!(turns.ask(&key(999), 0, Mono(100)).is_none());
         let first = turns.ask(waiting[0], 0, Mono(200));
         assert!(first.is_some() && turns.ask(waiting[1], 0, Mono(200)).is_none());
         asked.clear();
         drop(first);
         let rest: Vec<_> = [waiting[2], waiting[1], &key(999)].map(|key| turns.ask(key, 0, Mono(300))).into();
-        assert!(rest.iter().all(Option::is_some), "all that are there have room");
+        assert!(rest.iter().all(Option::is_some), "there is a permit for every waiting cluster");
         assert_eq!(turns.queue().taken, 3);
     }
 
@@ -174,14 +174,14 @@ mod tests {
         let (usual, important) = (key(100), key(101));
         assert!(turns.ask(&usual, 0, Mono(0)).is_none() && turns.ask(&important, 7, Mono(100)).is_none());
         held.pop();
-        assert!(turns.ask(&usual, 0, Mono(200)).is_none(), "the other one matters more");
+        assert!(turns.ask(&usual, 0, Mono(200)).is_none(), "the other cluster has a higher priority");
         held.push(turns.ask(&important, 7, Mono(200)));
         assert!(held.last().is_some_and(Option::is_some));
         for at in (0..=STARVATION_MS).step_by(1000) {
             assert!(turns.ask(&usual, 0, Mono(at)).is_none() && turns.ask(&key(102), 7, Mono(at)).is_none());
         }
         held.pop();
-        assert!(turns.ask(&key(102), 7, Mono(STARVATION_MS)).is_none(), "another one has waited long enough");
+        assert!(turns.ask(&key(102), 7, Mono(STARVATION_MS)).is_none(), "a starving cluster comes first");
         assert!(turns.ask(&usual, 0, Mono(STARVATION_MS)).is_some());
     }
 
@@ -204,7 +204,7 @@ mod tests {
         let later = STARVATION_MS + STALE_MS;
         assert!(turns.ask(&key(101), 7, Mono(later)).is_none() && turns.ask(&key(100), 0, Mono(later)).is_none());
         held.pop();
-        assert!(turns.ask(&key(100), 0, Mono(later)).is_none(), "the other one matters more");
+        assert!(turns.ask(&key(100), 0, Mono(later)).is_none(), "the other cluster has a higher priority");
         assert!(turns.ask(&key(101), 7, Mono(later)).is_some());
     }
 
@@ -218,7 +218,7 @@ mod tests {
         let mut held: Vec<_> = (0..200).filter_map(|number| turns.ask(&key(number), 1000, Mono(0))).collect();
         assert_eq!(held.len(), AT_ONCE);
         let first = turns.ask(&key_in("b", 0), 0, Mono(1));
-        assert!(first.is_some(), "its first recovery starts at once");
+        assert!(first.is_some(), "a namespace's first recovery starts at once");
         assert!(turns.ask(&key_in("b", 1), 0, Mono(1)).is_none());
         held.truncate(AT_ONCE - 2);
         assert!(turns.ask(&key(AT_ONCE), 1000, Mono(2)).is_none(), "the free permit is for the other namespace");

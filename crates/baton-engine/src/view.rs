@@ -31,6 +31,8 @@ const PROBLEMS_MAX: usize = 8;
 /// Maximum number of evidence items reported for one analysis.
 const EVIDENCE_MAX: usize = 8;
 
+const NO_PRIMARY: &str = "cannot determine which server is the primary; check status.servers";
+
 /// Builds the cluster's status.
 pub(super) fn view(
     snapshot: &Snapshot,
@@ -195,53 +197,66 @@ fn is_empty(snapshot: &Snapshot, addr: &ServerAddr, state: &ServerState) -> bool
 /// and the primary's) is reported until another pair proves something else.
 fn quarantine(one: &Quarantined) -> String {
     let count = one.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
-    let close = if one.extra.is_none() { "; they may become more" } else { "" };
-    format!("quarantined: it has {count}transactions that the primary lacks{close}; see status.quarantined")
+    let growing = if one.extra.is_none() { " (the set may still grow)" } else { "" };
+    format!("quarantined: {count}errant transactions are not on the primary{growing}; see status.quarantined")
 }
 
 /// Returns the condition `Writable`. It is false while a recovery has not yet promoted a server, even if the old
 /// primary still accepts writes, because clients are routed nowhere then.
 fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Option<&Recovery>) -> Answer {
-    let Some(addr) = primary else { return Answer::new(Some(false), "NoPrimary", "no primary is known") };
+    let Some(addr) = primary else { return Answer::new(Some(false), "NoPrimary", NO_PRIMARY) };
     match recovering.filter(|record| !record.phase.promoted()) {
         Some(record) if !record.message.is_empty() => {
             return Answer::new(Some(false), Reason::Blocked.name(), record.message.clone());
         }
         Some(record) if record.cause.reopens() => {
-            return Answer::new(Some(false), "ReadOnly", format!("{addr} is being made writable"));
+            return Answer::new(
+                Some(false),
+                "ReadOnly",
+                format!("primary {addr} is read-only and is being made writable"),
+            );
         }
-        Some(_) => return Answer::new(Some(false), "FailingOver", format!("{addr} is being replaced")),
+        Some(record) => {
+            let kind = if record.cause.hands_over() { "switchover" } else { "failover" };
+            return Answer::new(Some(false), "FailingOver", format!("a {kind} is replacing primary {addr}"));
+        }
         None => {}
     }
     let addr = recovering.and_then(|record| record.new_primary.as_ref()).unwrap_or(addr);
-    let condition = |value, reason, what| Answer::new(value, reason, format!("{addr} {what}"));
+    let condition = |value, reason, what| Answer::new(value, reason, format!("primary {addr} {what}"));
     let state = snapshot.servers.get(addr);
     match (state.and_then(|state| state.answering()), state.map(|state| state.reach())) {
         (Some(seen), _) if seen.settings.writable() => condition(Some(true), "Writable", "accepts writes"),
-        (Some(_), _) => condition(Some(false), "ReadOnly", "is read only"),
+        (Some(_), _) => condition(Some(false), "ReadOnly", "is read-only"),
         // The server is alive and rejects only Baton's connection. Clients may still be able to write.
         (None, Some(Reach::Failing(failure))) if failure.kind.alive() => failing(None, addr, failure),
-        (None, _) => condition(None, Reason::Unreachable.name(), "does not answer"),
+        (None, _) => condition(None, Reason::Unreachable.name(), "does not respond to probes"),
     }
 }
 
 /// Returns a condition value that explains why probes of a server fail.
 fn failing(value: Option<bool>, addr: &ServerAddr, failure: &Failure) -> Answer {
     let (reason, hint) = (failure.kind.reason(), failure.kind.hint());
-    Answer::new(value, reason, format!("{addr}: {}; hint: {hint}", failure.shown()))
+    Answer::new(value, reason, format!("failed to probe {addr}: {}; hint: {hint}", failure.shown()))
 }
 
 fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
     let Some(primary) = primary else {
-        return Answer::new(None, "NoPrimary", "no primary is known");
+        return Answer::new(None, "NoPrimary", NO_PRIMARY);
     };
     let replicas = members(snapshot).filter(|(addr, _)| *addr != primary);
     let broken = replicas.clone().filter(|(_, state)| !state.answering().is_some_and(replicates));
     let broken: Vec<_> = broken.map(|(addr, _)| addr.to_string()).collect();
     match (replicas.count(), broken.is_empty()) {
-        (0, _) => Answer::new(Some(false), "NoReplicas", "the primary has no replicas"),
-        (count, true) => Answer::new(Some(true), "Replicating", format!("{count} replicas replicate")),
-        (_, false) => Answer::new(Some(false), "NotReplicating", format!("not replicating: {}", broken.join(", "))),
+        (0, _) => Answer::new(Some(false), "NoReplicas", format!("primary {primary} has no replicas")),
+        (count, true) => {
+            Answer::new(Some(true), "Replicating", format!("replication is running on all replicas ({count})"))
+        }
+        (_, false) => Answer::new(
+            Some(false),
+            "NotReplicating",
+            format!("not replicating or not responding: {}", broken.join(", ")),
+        ),
     }
 }
 
@@ -253,18 +268,21 @@ fn replicates(seen: &Observation) -> bool {
 fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
     let durability = primary.map(|addr| Durability::found(snapshot, addr)).unwrap_or_default();
     match (durability.wait_count, durability.lossless) {
-        (0, _) => {
-            Answer::new(Some(false), Reason::Asynchronous.name(), "an acknowledged write may be on the primary alone")
-        }
+        (0, _) => Answer::new(
+            Some(false),
+            Reason::Asynchronous.name(),
+            "replication is asynchronous, so a failover can lose confirmed writes",
+        ),
         (count, true) => Answer::new(
             Some(true),
             "SemiSync",
-            format!("an acknowledged write is on {count} replicas besides the primary"),
+            format!("a commit is confirmed to the client only after a semi-sync ACK from {count} replica(s)"),
         ),
         (_, false) => Answer::new(
             Some(false),
             "MayFallBack",
-            "semi-sync may fall back to asynchronous: its timeout or its wait point allow it",
+            "semi-sync is not lossless, so a failover can lose confirmed writes; check the primary's \
+             rpl_semi_sync_source_* status and variables, in particular the timeout and the wait point",
         ),
     }
 }
@@ -277,13 +295,17 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
         .map(|(addr, _)| addr.to_string())
         .collect();
     if snapshot.servers.is_empty() {
-        return Answer::new(Some(false), "NoServers", "no server is known");
+        return Answer::new(
+            Some(false),
+            "NoServers",
+            "the cluster has no servers; check spec.servers, or spec.podSelector and the pod labels",
+        );
     }
     if snapshot.servers.values().all(|state| state.last.is_none()) {
         let failure = snapshot.servers.iter().find_map(|(addr, state)| Some((addr, state.failure.as_ref()?)));
         return match failure {
             Some((addr, failure)) => failing(Some(false), addr, failure),
-            None => Answer::new(None, "Observing", format!("waiting for {}", waiting.join(", "))),
+            None => Answer::new(None, "Observing", format!("waiting for the first probe of {}", waiting.join(", "))),
         };
     }
     let describe = |analysis: &Analysis| format!("{}: {}", analysis.server, analysis.code.description());
@@ -309,10 +331,14 @@ fn paused(policy: &Policy) -> Answer {
     }
     let servers: Vec<_> = policy.maintenance.iter().map(ToString::to_string).collect();
     match (policy.paused, servers.is_empty()) {
-        (true, _) => Answer::new(Some(true), Reason::Paused.name(), "no automatic action: spec.paused is set"),
-        (false, true) => Answer::new(Some(false), "Running", "automatic actions are allowed"),
+        (true, _) => Answer::new(
+            Some(true),
+            Reason::Paused.name(),
+            "automatic actions, including failover, are paused by spec.paused",
+        ),
+        (false, true) => Answer::new(Some(false), "Running", "automatic actions are not paused"),
         (false, false) => {
-            let message = format!("left alone, because they are under maintenance: {}", servers.join(", "));
+            let message = format!("automatic actions skip the servers under maintenance: {}", servers.join(", "));
             Answer::new(Some(false), Reason::Maintenance.name(), message)
         }
     }

@@ -124,7 +124,7 @@ mod tests {
         let automatic = policy();
         let prepared = |cluster: &mut Cluster, policy: &Policy| watching(&cluster.look(), policy, false).prepared;
         assert_eq!(prepared(&mut cluster, &automatic), Some(addr("p")));
-        assert_eq!(watching(&cluster.look(), &automatic, true).prepared, None, "a recovery decides who writes");
+        assert_eq!(watching(&cluster.look(), &automatic, true).prepared, None, "no table is created during a recovery");
         let mut other = policy();
         other.failover.mode = Mode::DetectOnly;
         assert_eq!(prepared(&mut cluster, &other), None);
@@ -133,6 +133,6 @@ mod tests {
         let settings = &mut cluster.server("r1").observation.settings;
         (settings.read_only, settings.super_read_only) = (false, false);
         cluster.server("r1").observation.channels.clear();
-        assert_eq!(prepared(&mut cluster, &automatic), None, "two are open");
+        assert_eq!(prepared(&mut cluster, &automatic), None, "two servers are writable");
     }
 }

@@ -115,7 +115,7 @@ impl<W: World> Cluster<W> {
         let first_sign = failing_since.or(analysis.since).unwrap_or(now);
         let mut cause = decide::cause(analysis);
         if cause.reopens() && self.operations.primary_to_reopen(now) == Some(&cause.server) {
-            "a MysqlOperation asks for it".clone_into(&mut cause.reason);
+            "requested by a MysqlOperation".clone_into(&mut cause.reason);
         }
         let epoch = self.next_epoch();
         let mut machine = Machine::new(&self.snapshot, &self.desired.policy, cause, epoch, &self.executor, first_sign);
@@ -123,8 +123,12 @@ impl<W: World> Cluster<W> {
         machine.record_mut().evidence = decide::evidence(analysis, first_sign);
         machine.record_mut().timings.detected = Some(now.since_ms(first_sign));
         self.assign_job(&mut machine, "");
-        let (what, server) = (analysis.code.name(), &analysis.server);
-        tracing::warn!(cluster = %self.key, epoch = epoch.0, "{what} of {server}: recovery begins");
+        let (analysis, server, epoch) = (analysis.code.name(), &analysis.server, epoch.0);
+        if machine.record().cause.reopens() {
+            tracing::warn!(cluster = %self.key, epoch, analysis, %server, "making the read-only primary writable");
+        } else {
+            tracing::warn!(cluster = %self.key, epoch, analysis, %server, "starting an automatic failover");
+        }
         self.launch(machine);
     }
 
@@ -146,7 +150,7 @@ impl<W: World> Cluster<W> {
         match Runner::start(Arc::clone(&self.world), machine) {
             Ok(runner) => self.recovery.execution = Execution::Running(Box::new(runner)),
             Err(error) => {
-                tracing::warn!(cluster = %self.key, "recovery not started: {error}");
+                tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
                 self.requests.ended(&record, self.world.now());
             }
         }
@@ -159,7 +163,7 @@ impl<W: World> Cluster<W> {
             Ok(record) => self.claimed(since, *record),
             Err(error) => {
                 self.recovery.not_before = now.plus_ms(GAP_MS);
-                tracing::warn!(cluster = %self.key, "cannot continue the recovery: {error}");
+                tracing::warn!(cluster = %self.key, %error, "failed to take over the unfinished recovery; retrying");
             }
         }
     }
@@ -178,7 +182,14 @@ impl<W: World> Cluster<W> {
             }
             return;
         }
-        tracing::warn!(cluster = %self.key, epoch = record.epoch.0, "continuing the failover of {}", record.old_primary);
+        tracing::warn!(
+            cluster = %self.key,
+            epoch = record.epoch.0,
+            recovery = record.record,
+            cause = record.cause.analysis,
+            server = %record.old_primary,
+            "resuming an unfinished recovery"
+        );
         let times = (since, self.world.wall_ms());
         let mut machine = Machine::resume(record, &self.snapshot, &self.desired.policy, &self.executor, times);
         self.reassign_job(&mut machine);
@@ -205,13 +216,14 @@ impl<W: World> Cluster<W> {
         if let Event::Acted(addr, result) = &event {
             match result {
                 Ok(seen) => self.apply_probe(addr, Ok(seen.clone())),
-                Err(error) => tracing::warn!(cluster = %self.key, server = %addr, "recovery step failed: {error}"),
+                Err(error) => tracing::warn!(cluster = %self.key, server = %addr, %error, "recovery step failed"),
             }
         }
         let event = match event {
-            Event::Begun(Ok(())) if self.cause_has_cleared() => {
-                Event::Vetoed("what it was begun for was over before anything was done".to_owned())
-            }
+            Event::Begun(Ok(())) if self.cause_has_cleared() => Event::Vetoed(
+                "canceled before any server was changed, because the conditions for the failover no longer hold"
+                    .to_owned(),
+            ),
             event => event,
         };
         if self.recovery.runner_mut().is_some_and(|runner| runner.feed(event).is_err()) {
@@ -238,7 +250,10 @@ impl<W: World> Cluster<W> {
     }
 
     pub(super) fn stop_recovery(&mut self) {
-        tracing::warn!(cluster = %self.key, "leadership is not sure: the recovery is left to the next leader");
+        tracing::warn!(
+            cluster = %self.key,
+            "stopped executing the recovery: the Lease may have expired, or the MysqlFailover was taken over or deleted"
+        );
         if let Some(runner) = self.recovery.take_runner() {
             self.remember_interrupted(&runner);
         }
@@ -289,7 +304,12 @@ impl<W: World> Cluster<W> {
             let problem = Some(("RecordAllowed", record.message.clone()));
             return self.refuse_taken(Request { problem, ..request }, record.message);
         }
-        tracing::warn!(cluster = %self.key, recovery = record.record, "{}: {} cannot begin: {}", self.key, record.record, record.message);
+        tracing::warn!(
+            cluster = %self.key,
+            recovery = record.record,
+            error = record.message,
+            "failed to start the recovery: the API server forbids creating its MysqlFailover"
+        );
         self.recovery.not_before = now.plus_ms(FORBIDDEN_MS);
         self.history.barred = Some((now.plus_ms(2 * FORBIDDEN_MS), record.message));
     }

@@ -113,7 +113,10 @@ impl<W: World> Cluster<W> {
             }
             // Leadership may have ended during the read. A former leader must not take a record from the current one.
             if world.leader_until().is_none_or(|until| until <= world.now()) {
-                return Completion::Read(epoch, Err(JournalError::Unavailable("leadership is not sure".to_owned())));
+                return Completion::Read(
+                    epoch,
+                    Err(JournalError::Unavailable("this operator replica may no longer hold the Lease".to_owned())),
+                );
             }
             // The list may be stale, so take over the record by name. This fails if the record does not exist.
             let found = world.claim(&name, &executor, None).await.ok();
@@ -142,7 +145,7 @@ impl<W: World> Cluster<W> {
             }
             Err(error) => {
                 self.recovery.not_before = now.plus_ms(GAP_MS);
-                tracing::warn!(cluster = %self.key, "the records of failovers cannot be read: {error}");
+                tracing::warn!(cluster = %self.key, %error, "failed to read the cluster's MysqlFailovers; retrying");
             }
         }
     }

@@ -128,7 +128,11 @@ impl<W: World> Cluster<W> {
         for duty in self.actions.repairs.allowed(now, due) {
             if free && self.is_free(&duty.server, now) {
                 if self.actions.repairs.tried(now, &duty.server) {
-                    tracing::warn!(cluster = %self.key, server = %duty.server, "{}: the last attempt at its repair for now", duty.server);
+                    tracing::warn!(
+                        cluster = %self.key,
+                        server = %duty.server,
+                        "starting the last attempt to repair the replica before repairs back off"
+                    );
                 }
                 self.start_action(now, until, duty);
             }
@@ -169,7 +173,13 @@ impl<W: World> Cluster<W> {
         }
         let backoff = Backoff::after(&action);
         self.actions.busy.insert(server.clone(), now.plus_ms(ACTION_TIMEOUT_MS.saturating_add(ACTION_RETRY_MS)));
-        tracing::info!(cluster = %self.key, server = %server, "{server}: {}: {reason}", action.name());
+        tracing::info!(
+            cluster = %self.key,
+            server = %server,
+            action = action.name(),
+            reason,
+            "running an action on the server"
+        );
         let world = Arc::clone(&self.world);
         // The action must end before the next leader can start acting.
         let budget_ms = ACTION_TIMEOUT_MS.min(until.since_ms(now));
@@ -207,7 +217,13 @@ impl<W: World> Cluster<W> {
         self.operations.action_finished(now, addr, result.as_ref().err());
         match result {
             Ok(seen) => self.apply_probe(addr, Ok(seen)),
-            Err(error) => tracing::warn!(cluster = %self.key, server = %addr, "housekeeping failed: {error}"),
+            Err(error) => tracing::warn!(
+                cluster = %self.key,
+                server = %addr,
+                action = backoff.action,
+                %error,
+                "action on the server failed"
+            ),
         }
     }
 }

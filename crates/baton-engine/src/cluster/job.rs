@@ -22,7 +22,7 @@ use baton_core::{
 };
 
 /// Message for a recovery that is configured to run in a Job but cannot.
-const NO_JOBS: &str = "the operator knows no image for Jobs";
+const NO_JOBS: &str = "the operator cannot create Jobs because --job-image is not set (chart value jobs.enabled)";
 
 /// Value of [`Hold::version`] for a record that was deleted.
 const DELETED: &str = "gone";
@@ -92,7 +92,7 @@ impl<W: World> Cluster<W> {
         match hold.filter(|_| !self.recovery.missing.was_own(&record)) {
             Some(hold) if missing_ms < hold.patience_ms.max(MISSING_RECORD_MS) => {
                 let patience_ms = hold.patience_ms.max(MISSING_RECORD_MS);
-                let reason = format!("{record} is gone");
+                let reason = format!("MysqlFailover {record} was deleted");
                 self.history.hold = Some(Hold { version: DELETED.to_owned(), patience_ms, reason });
             }
             _ if self.recreate_record(now, &record, read) => {}
@@ -104,7 +104,11 @@ impl<W: World> Cluster<W> {
     }
 
     fn forget_deleted_recovery(&mut self, record: &str) {
-        tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is gone, and what it was about is judged anew", self.key);
+        tracing::warn!(
+            cluster = %self.key,
+            recovery = record,
+            "the MysqlFailover of an unfinished recovery was deleted; evaluating the cluster again"
+        );
         self.other_recovery_ended();
         self.history.hold = None;
     }
@@ -145,7 +149,12 @@ impl<W: World> Cluster<W> {
             // The record may have been deleted, or changed because its Job renewed the executor lease.
             match world.history().await {
                 Ok(read) if matches!(error, JournalError::Lost(_)) || is_listed(&record, &read) => {
-                    tracing::warn!(cluster = %key, recovery = record, "{key}: {record} is not claimed: {error}");
+                    tracing::warn!(
+                        cluster = %key,
+                        recovery = record,
+                        %error,
+                        "failed to take over the unfinished recovery"
+                    );
                     Completion::Read(AFTER_FAILED_TAKEOVER, Ok(Box::new((read, None))))
                 }
                 _ => Completion::Claim(Err(error)),
@@ -163,7 +172,7 @@ impl<W: World> Cluster<W> {
     /// `MISSING_RECORD_MS` before taking it back.
     pub(super) fn delegated_to_job(&mut self, record: &Recovery) {
         let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
-        tracing::info!(cluster = %self.key, recovery = record.record, "{}: {} is left to Job {name}", self.key, record.record);
+        tracing::info!(cluster = %self.key, recovery = record.record, job = name, "delegated the recovery to a Job");
         self.history.unfinished = Some(record.record.clone());
         self.history.hold =
             Some(Hold { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });

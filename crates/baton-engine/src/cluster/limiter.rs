@@ -31,8 +31,12 @@ impl<W: World> Cluster<W> {
                 Some(turn) => self.recovery.permit = PermitState::Held(turn, now),
                 None => {
                     if !matches!(self.recovery.permit, PermitState::Waiting) {
-                        let (what, server) = (analysis.code.name(), &analysis.server);
-                        tracing::warn!(cluster = %self.key, "{what} of {server}: other clusters are recovered first");
+                        tracing::warn!(
+                            cluster = %self.key,
+                            analysis = analysis.code.name(),
+                            server = %analysis.server,
+                            "recovery is queued: too many other clusters are being recovered"
+                        );
                     }
                     self.recovery.permit = PermitState::Waiting;
                     return;

@@ -77,7 +77,11 @@ impl<W: World> Cluster<W> {
             .as_ref()
             .filter(|interrupted| leads && interrupted.record == record && interrupted.epoch >= newest);
         let Some(halfway) = interrupted.and_then(|interrupted| interrupted.halfway.clone()) else { return false };
-        tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is gone, and cannot be left as it is: it is written again", self.key);
+        tracing::warn!(
+            cluster = %self.key,
+            recovery = record,
+            "recreating the deleted MysqlFailover, because its recovery is too far along to be abandoned"
+        );
         self.recovery.begin_claim(now);
         let world = Arc::clone(&self.world);
         let begin = async move {
@@ -105,7 +109,7 @@ impl<W: World> Cluster<W> {
         let Some((interrupted, until)) = interrupted.zip(until) else { return };
         for server in interrupted.stopped {
             if !self.desired.policy.rebuilding.contains(&server) {
-                let reason = "a recovery whose record is gone had stopped its receiver";
+                let reason = "a recovery stopped the receiver thread, and its MysqlFailover was deleted";
                 self.start_action(now, until, Duty { server, action: Action::StartReceiver, reason });
             }
         }

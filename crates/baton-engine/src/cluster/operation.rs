@@ -131,12 +131,22 @@ impl<W: World> Cluster<W> {
                 if matches!(error, JournalError::Lost(_)) {
                     self.operations.ended.insert(task.report().uid);
                 }
-                tracing::warn!(cluster = %self.key, "{}: {} is not carried out now: {error}", self.key, task.report().name);
+                tracing::warn!(
+                    cluster = %self.key,
+                    operation = task.report().name,
+                    %error,
+                    "did not start the MysqlOperation: failed to write its status"
+                );
             }
             Some(Exit::Finished(task)) => {
                 let report = task.report();
-                let (key, name, phase, message) = (&self.key, &report.name, report.phase, &report.message);
-                tracing::info!(cluster = %key, operation = name, "{key}: {name}: {phase:?} {message}");
+                tracing::info!(
+                    cluster = %self.key,
+                    operation = report.name,
+                    phase = ?report.phase,
+                    detail = report.message,
+                    "MysqlOperation finished"
+                );
                 self.operations.ended.insert(report.uid);
             }
             None => {}

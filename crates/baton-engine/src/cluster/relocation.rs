@@ -139,7 +139,13 @@ impl<W: World> Cluster<W> {
 
     fn begin_relocation(&mut self, relocation: Course) {
         let record = relocation.record();
-        tracing::warn!(cluster = %self.key, recovery = record.record, "{} of {}: its replicas are moved", record.cause.analysis, record.old_primary);
+        tracing::warn!(
+            cluster = %self.key,
+            recovery = record.record,
+            analysis = record.cause.analysis,
+            server = %record.old_primary,
+            "relocating the replicas of a failed intermediate primary"
+        );
         self.persist_start(Box::new(relocation));
     }
 
@@ -176,7 +182,12 @@ impl<W: World> Cluster<W> {
     pub(super) fn relocation_persisted(&mut self, now: Mono, write: Write, result: Result<(), JournalError>) {
         match self.relocations.driver.persisted(now, write, result) {
             Some(Exit::NotStarted(mut relocation, JournalError::Vetoed(reason))) => {
-                tracing::warn!(cluster = %self.key, recovery = relocation.record().record, "{reason}");
+                tracing::warn!(
+                    cluster = %self.key,
+                    recovery = relocation.record().record,
+                    reason,
+                    "a hook vetoed the relocation of replicas"
+                );
                 relocation.vetoed(now, reason);
                 self.persist_outcome(relocation, now);
             }
@@ -194,7 +205,7 @@ impl<W: World> Cluster<W> {
 
     fn relocation_failed(&mut self, now: Mono, error: &JournalError) {
         self.relocations.driver.back_off(now);
-        tracing::warn!(cluster = %self.key, "the recovery of an intermediate primary waits: {error}");
+        tracing::warn!(cluster = %self.key, %error, "failed to start or resume the relocation of replicas; retrying");
     }
 
     fn relocation_ended(&mut self, now: Mono, record: &Recovery) {

@@ -27,7 +27,7 @@ impl<W: World> Cluster<W> {
         let Some(operation) = self.operations.partly_done() else { return };
         let first = self.requests.first(now).and_then(|(request, open_ms)| Some((request.switchover?, open_ms)));
         if first.is_some_and(|(options, open_ms)| open_ms >= options.patience_ms) {
-            self.refuse(now, format!("an operation is under way: {operation}"));
+            self.refuse(now, format!("MysqlOperation {operation} is still in progress; retry when it has finished"));
         }
     }
 
@@ -129,27 +129,43 @@ impl<W: World> Cluster<W> {
         let checked = match result {
             Ok(checked) => checked,
             Err(error) => {
-                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name} waits: {error}", self.key);
+                tracing::warn!(
+                    cluster = %self.key,
+                    switchover = name,
+                    %error,
+                    "failed to persist the checks of the switchover; retrying"
+                );
                 self.requests.retry_later(&request.uid, now);
                 return;
             }
         };
         if checked.waits {
-            tracing::info!(cluster = %self.key, switchover = name, "{}: {name} waits: {}", self.key, checked.objections());
+            tracing::info!(
+                cluster = %self.key,
+                switchover = name,
+                reason = checked.objections(),
+                "switchover is waiting for its checks to pass"
+            );
             return self.requests.requeue(&request.uid);
         }
         let options = request.switchover.filter(|options| !options.dry_run);
         match (checked.servers(), options) {
             (Some((from, to)), Some(options)) => {
-                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name}: {from} hands over to {to}", self.key);
+                tracing::warn!(
+                    cluster = %self.key,
+                    switchover = name,
+                    %from,
+                    %to,
+                    "switchover checks passed; starting the switchover"
+                );
                 self.start_switchover(now, request, (from, to), options);
             }
             (Some((_, to)), None) => {
-                tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} could take over", self.key);
+                tracing::info!(cluster = %self.key, switchover = name, %to, "switchover dry run passed all checks");
             }
             (None, _) => {
-                let why = checked.objections();
-                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name} is refused: {why}", self.key);
+                let reason = checked.objections();
+                tracing::warn!(cluster = %self.key, switchover = name, reason, "refused the switchover");
             }
         }
     }
@@ -163,7 +179,7 @@ impl<W: World> Cluster<W> {
     ) {
         if self.snapshot.primary.as_ref() != Some(from) {
             // The primary was replaced while a hook was running. The request was not meant for the new primary.
-            return self.refuse_taken(request.clone(), format!("{from} is not the primary any more"));
+            return self.refuse_taken(request.clone(), format!("{from} is no longer the primary"));
         }
         let busy = !self.recovery.is_idle() || self.history.unfinished.is_some();
         let partly_done = self.operations.partly_done().is_some();
@@ -209,7 +225,7 @@ impl<W: World> Cluster<W> {
                 self.requests.pin_to_primary(&uid, primary);
             }
             let suffix = self.exclude_gone_servers(now);
-            self.refuse(now, format!("another recovery is under way: {record}{suffix}"));
+            self.refuse(now, format!("another recovery is in progress (MysqlFailover {record}){suffix}"));
         }
     }
 
@@ -221,9 +237,11 @@ impl<W: World> Cluster<W> {
         if inapplicable {
             return "";
         }
-        let Some(runner) = self.recovery.runner_mut() else { return "; delete its Job, then ask again" };
+        let Some(runner) = self.recovery.runner_mut() else {
+            return "; to apply goneServers, delete the Job of that recovery and repeat the request";
+        };
         match runner.give_up_on(&gone, &self.snapshot, &self.desired.policy) {
-            true => "; it goes on without the servers that are gone",
+            true => "; that recovery now continues without the servers in goneServers",
             false => "",
         }
     }
@@ -232,10 +250,20 @@ impl<W: World> Cluster<W> {
         let record = &request.record;
         match result {
             Ok(()) => {
-                tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is refused: {reason}", self.key)
+                tracing::warn!(
+                    cluster = %self.key,
+                    recovery = record,
+                    reason,
+                    "refused the failover or switchover request"
+                )
             }
             Err(error) => {
-                tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is not refused yet: {error}", self.key);
+                tracing::warn!(
+                    cluster = %self.key,
+                    recovery = record,
+                    %error,
+                    "failed to persist the refusal of the request; retrying"
+                );
                 self.requests.retry_later(&request.uid, self.world.now());
             }
         }

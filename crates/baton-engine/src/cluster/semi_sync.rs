@@ -88,7 +88,11 @@ impl<W: World> Cluster<W> {
                 // Fall back to the set from the last read. If that set is stale, the watch delivers a newer one.
                 self.snapshot.ledger.written = None;
                 self.semi_sync.write = WriteState::Failed(self.world.now().plus_ms(RETRY_MS));
-                tracing::warn!(cluster = %self.key, "the ackers are not written down: {error}");
+                tracing::warn!(
+                    cluster = %self.key,
+                    %error,
+                    "failed to persist the semi-sync replicas in status.semiSync"
+                );
             }
         }
     }

@@ -60,13 +60,18 @@ impl<W: World> Cluster<W> {
         if self.operations.target_moves.last_uid.as_ref() == Some(&uid) {
             // The target was already moved once. If it is no longer below the primary, assume that it was moved back on
             // purpose.
-            self.refuse_unmoved(&uid, "that was tried before");
+            self.refuse_unmoved(&uid, "the server was already moved once for this switchover");
             return None;
         }
         if let Some(primary) = &self.snapshot.primary {
             self.requests.pin_to_primary(&uid, primary);
         }
-        tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} is moved below the primary first", self.key);
+        tracing::info!(
+            cluster = %self.key,
+            switchover = name,
+            server = %to,
+            "making the switchover target a direct replica of the primary"
+        );
         self.operations.target_moves.last_uid = Some(uid.clone());
         let channel = self.snapshot.last(&to).and_then(|seen| seen.channels.first());
         let from = channel.and_then(|channel| self.snapshot.source_of(channel)).cloned();

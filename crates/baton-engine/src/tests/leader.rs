@@ -52,7 +52,7 @@ impl Servers for Leader {
             sleep(Duration::from_millis(SETTINGS_MS)).await;
             self.note("settings end");
         } else {
-            self.note("something else");
+            self.note("other action");
         }
         Err(ActionError::Precondition { server: addr.clone(), reason: "a test".to_owned() })
     }
@@ -62,13 +62,13 @@ impl Journal for Leader {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         self.note("begin");
         if self.create_forbidden.load(Ordering::Relaxed) {
-            return Err(JournalError::Forbidden("it may not be created".to_owned()));
+            return Err(JournalError::Forbidden("creation is forbidden".to_owned()));
         }
         if !recovery.hooks.is_empty() {
             sleep(Duration::from_millis(HOOKS_MS)).await;
         }
         let taken = self.unseen.as_ref().is_some_and(|unseen| unseen.record == recovery.record);
-        if taken { Err(JournalError::Lost("it was carried out before".to_owned())) } else { Ok(()) }
+        if taken { Err(JournalError::Lost("the recovery has already run".to_owned())) } else { Ok(()) }
     }
 
     async fn save(&self, _: &Recovery) -> Result<(), JournalError> {
@@ -79,7 +79,7 @@ impl Journal for Leader {
         self.note("claim");
         self.check_readable()?;
         let unfinished = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
-        unfinished.ok_or_else(|| JournalError::Lost("it is gone".to_owned()))
+        unfinished.ok_or_else(|| JournalError::Lost("the record was deleted".to_owned()))
     }
 
     async fn history(&self) -> Result<History, JournalError> {
@@ -191,12 +191,12 @@ async fn handover_to_a_job_waits_for_running_housekeeping_actions() {
     (policy.failover.by_job, policy.detection.enforce) = (true, true);
     let (mut task, leader) = leader(policy, History::default()).await;
     task.seen.server("r1").observation.settings.net_timeout_s = 60;
-    run_for(&mut task, &leader, "settings begin", 200).await.expect("settings are kept");
+    run_for(&mut task, &leader, "settings begin", 200).await.expect("replication settings should be enforced");
     lose_primary(&mut task);
-    let left = run_for(&mut task, &leader, "leave", 3000).await.expect("it is left");
+    let left = run_for(&mut task, &leader, "leave", 3000).await.expect("the recovery should be delegated to a Job");
     let (begun, ended) = (leader.first_call("begin").unwrap(), leader.first_call("settings end").unwrap());
-    assert!(begun < ended, "a failover waits for no housekeeping");
-    assert!(left >= ended, "left at {left}, under way until {ended}");
+    assert!(begun < ended, "a failover must not wait for housekeeping");
+    assert!(left >= ended, "delegated at {left}, but an action ran until {ended}");
 }
 
 /// The primary may recover while the pre-failover hooks are running.
@@ -209,11 +209,11 @@ async fn failover_is_canceled_if_the_primary_recovers_while_hooks_run() {
         let (mut task, leader) = leader(policy, History::default()).await;
         let healthy = task.seen.clone();
         lose_primary(&mut task);
-        let begun = run_for(&mut task, &leader, "begin", 3000).await.expect("it begins");
+        let begun = run_for(&mut task, &leader, "begin", 3000).await.expect("a failover should start");
         if back {
             task.seen = healthy;
         }
-        let acted = run_for(&mut task, &leader, "something else", HOOKS_MS + 2000).await;
+        let acted = run_for(&mut task, &leader, "other action", HOOKS_MS + 2000).await;
         assert_eq!(acted.is_some(), !back, "{acted:?}");
         assert!(acted.is_none_or(|at| at >= begun + HOOKS_MS), "{acted:?}");
     }
@@ -254,12 +254,12 @@ fn request() -> Request {
 /// failover.
 async fn after_its_record_is_gone(then: impl FnOnce(&mut Harness) -> History) {
     let (mut task, leader) = leader(policy(), held()).await;
-    assert_eq!(run_for(&mut task, &leader, "claim", 1000).await, None, "a Job has it");
+    assert_eq!(run_for(&mut task, &leader, "claim", 1000).await, None, "a Job holds the executor lease");
     let gone = then(&mut task);
     task.inputs.1.send_replace(gone.clone());
-    let asked = run_for(&mut task, &leader, "claim", 4000).await.expect("it is asked for by its name");
+    let asked = run_for(&mut task, &leader, "claim", 4000).await.expect("the record should be fetched by name");
     task.inputs.1.send_replace(gone);
-    let begun = run_for(&mut task, &leader, "begin", 20_000).await.expect("another failover begins");
+    let begun = run_for(&mut task, &leader, "begin", 20_000).await.expect("another failover should start");
     assert!(begun >= asked + 10_000, "begun after {} ms", begun - asked);
 }
 
@@ -292,7 +292,7 @@ async fn recovery_missing_from_the_watch_is_resumed_and_no_second_one_starts() {
         run_for(&mut task, &leader, "", 300).await;
         leader.reads_fail.store(false, Ordering::Relaxed);
         assert_eq!(run_for(&mut task, &leader, "begin", 15_000).await, None);
-        assert!(leader.first_call("something else").is_some(), "it goes on");
+        assert!(leader.first_call("other action").is_some(), "the recovery should be resumed");
     }
 }
 
@@ -300,14 +300,14 @@ async fn recovery_missing_from_the_watch_is_resumed_and_no_second_one_starts() {
 async fn deleted_record_does_not_block_the_next_recovery() {
     let (mut task, leader) = leader(policy(), History { hold: None, ..held() }).await;
     lose_primary(&mut task);
-    run_for(&mut task, &leader, "begin", 3000).await.expect("another one begins");
+    run_for(&mut task, &leader, "begin", 3000).await.expect("another recovery should start");
 }
 
 #[tokio::test(start_paused = true)]
 async fn request_is_refused_while_a_job_executes_a_recovery() {
     let history = History { requests: vec![request()], ..held() };
     let (mut task, leader) = leader(policy(), history).await;
-    let refused = "refuse drill: another recovery is under way: shop-2";
+    let refused = "refuse drill: another recovery is in progress (MysqlFailover shop-2)";
     assert!(run_for(&mut task, &leader, refused, 1000).await.is_some());
     assert_eq!(leader.first_call("begin"), None);
 }
@@ -316,7 +316,7 @@ async fn request_is_refused_while_a_job_executes_a_recovery() {
 async fn refused_switchover_reports_the_failed_check() {
     let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(options), ..request() };
-    let busy = "drill fails NothingElseUnderWay: another recovery is under way: shop-2";
+    let busy = "drill fails NothingElseUnderWay: another recovery is in progress (MysqlFailover shop-2)";
     for (history, expected) in [(History::default(), "drill fails InTime: late"), (held(), busy)] {
         let (mut task, leader) = leader(policy(), History { requests: vec![late.clone()], ..history }).await;
         run_for(&mut task, &leader, expected, 1000).await.expect(expected);
@@ -331,8 +331,8 @@ async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
     let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let asked = Request { switchover: Some(options), ..request() };
     task.inputs.1.send_replace(History { requests: vec![asked], ..History::default() });
-    let refused = "drill fails RecordAllowed: it may not be created";
-    run_for(&mut task, &leader, refused, 5000).await.expect("it is refused");
+    let refused = "drill fails RecordAllowed: creation is forbidden";
+    run_for(&mut task, &leader, refused, 5000).await.expect("the switchover should be refused");
     assert_eq!(begun(), 1);
     lose_primary(&mut task);
     run_for(&mut task, &leader, "", 12_000).await;
@@ -354,14 +354,14 @@ async fn after_unlisted(deposed_after_read: bool) -> (Harness, Arc<Leader>) {
     (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::recovery::Phase::Fencing);
     let (mut task, leader) = leader_after(Some(unseen), deposed_after_read, policy(), History::default()).await;
     lose_primary(&mut task);
-    run_for(&mut task, &leader, "read", 3000).await.expect("all are read");
+    run_for(&mut task, &leader, "read", 3000).await.expect("all records should be read");
     (task, leader)
 }
 
 #[tokio::test(start_paused = true)]
 async fn failover_missing_from_a_stale_list_is_resumed_and_not_restarted() {
     let (mut task, leader) = after_unlisted(false).await;
-    run_for(&mut task, &leader, "claim", 1000).await.expect("it is asked for by its name");
+    run_for(&mut task, &leader, "claim", 1000).await.expect("the record should be fetched by name");
     run_for(&mut task, &leader, "", 5000).await;
     let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
     assert_eq!(begins, 1);
@@ -397,8 +397,8 @@ async fn after_unseen(epoch: Epoch, begun: usize) {
     task.inputs.0.send_modify(|desired| desired.epoch = epoch);
     task.seen.fail("p", FailureKind::Silent);
     ["r1", "r2"].into_iter().for_each(|name| task.seen.lose_source(name));
-    run_for(&mut task, &leader, "read", 3000).await.expect("all are read");
+    run_for(&mut task, &leader, "read", 3000).await.expect("all records should be read");
     run_for(&mut task, &leader, "", 5000).await;
     let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
-    assert_eq!(begins, begun, "it was not long ago");
+    assert_eq!(begins, begun, "the cooldown blocks another failover");
 }

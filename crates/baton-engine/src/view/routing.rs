@@ -137,15 +137,19 @@ mod tests {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
         let mut record = recovery(7, "a", &addr("p"));
         record.phase = Phase::Pending;
-        assert_eq!(write_target(&mut cluster, Some(&record), &none), is("p", false), "a hook may refuse it");
+        assert_eq!(
+            write_target(&mut cluster, Some(&record), &none),
+            is("p", false),
+            "a hook may still veto the failover"
+        );
         record.phase = Phase::Fencing;
         assert_eq!(write_target(&mut cluster, Some(&record), &none), None);
         (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
         record.timings = Timings { writable: Some(400), ..Timings::default() };
-        assert_eq!(write_target(&mut cluster, Some(&record), &none), None, "it was fenced again since");
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), None, "the new primary was fenced again");
         cluster.server("r1").observation.settings.read_only = false;
         cluster.server("r1").observation.settings.super_read_only = false;
-        assert_eq!(write_target(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be changed");
+        assert_eq!(write_target(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be updated");
     }
 
     /// The target may have to catch up first, and an aborted switchover must not drop client connections.

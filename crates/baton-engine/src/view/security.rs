@@ -13,7 +13,7 @@ use baton_core::{
 const LISTED_MAX: usize = 8;
 
 const CA_NOT_USED: &str =
-    "tls.caSecretName is not used and any certificate is accepted; set tls.mode to VerifyIdentity";
+    "tls.caSecretName is ignored and server certificates are not verified; set tls.mode to VerifyIdentity";
 
 fn list(items: &[String]) -> String {
     let listed = items.get(..LISTED_MAX).unwrap_or(items).join(", ");
@@ -30,16 +30,23 @@ pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> Answer {
     let no = |reason, message: &str| Answer::new(Some(false), reason, message);
     match policy.verification {
         Verification::Verified => {
-            Answer::new(Some(true), "Verified", "the servers' certificates are checked against the CA")
+            Answer::new(Some(true), "Verified", "server certificates are verified against the CA")
         }
-        Verification::NoTls => no("Disabled", "tls.mode is Disabled: connections are not encrypted"),
+        Verification::NoTls => {
+            no("Disabled", "connections to the servers are not encrypted because tls.mode is Disabled")
+        }
         verification if !plaintext.is_empty() => {
-            let advice =
-                if verification == Verification::CaNotUsed { CA_NOT_USED } else { "tls.mode Required forbids this" };
+            let advice = if verification == Verification::CaNotUsed {
+                CA_NOT_USED
+            } else {
+                "set tls.mode to Required to forbid this"
+            };
             no(Reason::Plaintext.name(), &format!("connections fell back to plaintext: {}; {advice}", list(&plaintext)))
         }
         Verification::CaNotUsed => no(Reason::CaNotUsed.name(), CA_NOT_USED),
-        Verification::Unverified => no("NotVerified", "any certificate is accepted; tls.mode VerifyIdentity checks it"),
+        Verification::Unverified => {
+            no("NotVerified", "server certificates are not verified; set tls.mode to VerifyIdentity")
+        }
     }
 }
 
@@ -48,7 +55,8 @@ pub(super) fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &Serv
     let outside: Vec<_> = discovery::outside_networks(snapshot, policy, addr).iter().map(ToString::to_string).collect();
     (!outside.is_empty()).then(|| {
         format!(
-            "replicates with {}, outside discovery.networks and not probed; add the network, or use discovery.ignore",
+            "sources or replicas outside discovery.networks are not probed: {}; add their network to \
+             discovery.networks, or list them in discovery.ignore",
             list(&outside)
         )
     })
@@ -92,6 +100,6 @@ mod tests {
         assert_eq!(outside_networks(&snapshot, &policy, &addr("p")), None);
         policy.discovery.networks = vec!["10.0.0.0/8".parse().unwrap()];
         let problem = outside_networks(&snapshot, &policy, &addr("p")).unwrap();
-        assert!(problem.contains("192.0.2.7:3306 and 2 more, outside discovery.networks"), "{problem}");
+        assert!(problem.contains("192.0.2.7:3306 and 2 more; add their network to discovery.networks"), "{problem}");
     }
 }

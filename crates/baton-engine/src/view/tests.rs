@@ -49,7 +49,7 @@ fn status_does_not_change_with_time_or_transactions() {
     let messages: Vec<_> = first.unwrap().analyses.into_iter().map(|one| one.message).collect();
     let settings = "A replica's settings would delay detecting a failed source, or reconnecting to it \
                     (r1:3306 has a net timeout of 3600 s)";
-    assert_eq!(messages, [settings], "what is wrong is named");
+    assert_eq!(messages, [settings], "the message names the setting");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn unfinished_record_is_reported_as_a_running_recovery() {
     };
     let readiness = readiness::assess(&snapshot, None, &policy, None);
     let view = view(&snapshot, &facts, &Topology::of(&snapshot), &[], readiness);
-    assert_eq!(view.recovering, Some(Epoch(7)), "clients are not routed by who knows half of it");
+    assert_eq!(view.recovering, Some(Epoch(7)), "a recovery of another process counts as running");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn writable_is_false_until_promotion_even_if_the_old_primary_is_alive() {
     record.message = "blocked: split-brain suspicion".to_owned();
     assert_eq!((writable(&record).value, writable(&record).reason), (Some(false), "Blocked"));
     (record.phase, record.new_primary) = (baton_core::recovery::Phase::Writable, Some(addr("r1")));
-    assert_eq!(writable(&record).message, "r1:3306 is read only");
+    assert_eq!(writable(&record).message, "primary r1:3306 is read-only");
 }
 
 #[test]
@@ -149,6 +149,9 @@ fn global_pause_is_reported_separately_from_spec_paused() {
         (policy.paused, policy.all_paused) = (true, all.map(str::to_owned));
         status(&Cluster::primary_and_replicas(1).look(), &policy).paused
     };
-    assert_eq!(paused(None), Answer::new(Some(true), "Paused", "no automatic action: spec.paused is set"));
-    assert_eq!(paused(Some("ann did it")), Answer::new(Some(true), "AllPaused", "ann did it"));
+    assert_eq!(
+        paused(None),
+        Answer::new(Some(true), "Paused", "automatic actions, including failover, are paused by spec.paused")
+    );
+    assert_eq!(paused(Some("paused by ann")), Answer::new(Some(true), "AllPaused", "paused by ann"));
 }

@@ -64,7 +64,7 @@ async fn standby_learns_the_new_primary_from_the_record() {
     let (servers, history) = after_failover();
     let mut task = Task::start(servers, "p", History::default());
     task.look(3).await;
-    assert_eq!(task.primary(), Some(addr("p")), "what the status says, as long as nothing else is known");
+    assert_eq!(task.primary(), Some(addr("p")), "the status applies until a record is read");
     task.history.send_replace(history);
     task.look(1).await;
     assert_eq!(task.primary(), Some(addr("r1")));
@@ -131,7 +131,7 @@ async fn recovery_stops_when_another_executor_has_its_record() {
     let before = task.acts().len();
     task.servers.server("p").failure = None;
     sleep(Duration::from_millis(400)).await;
-    assert_eq!(task.acts().len(), before, "it went on");
+    assert_eq!(task.acts().len(), before, "an action ran after the record was lost");
     assert_eq!(task.begun(), 1);
 }
 
@@ -158,7 +158,7 @@ async fn recovery_waits_for_a_permit_and_releases_it_while_blocked_on_servers() 
     }
     let held = since.elapsed();
     assert!((Duration::from_secs(2)..Duration::from_secs(4)).contains(&held), "{held:?}");
-    assert_eq!(task.begun(), 1, "it goes on");
+    assert_eq!(task.begun(), 1, "the recovery continues without its permit");
 }
 
 /// Starts a cluster whose intermediate primary `m` is dead. Its replicas `a` and `b` have lost their connections.
@@ -230,7 +230,7 @@ async fn max_connections_is_raised_by_a_bounded_amount_for_rejected_receivers() 
         task.acts().into_iter().filter_map(more).collect::<Vec<_>>()
     };
     task.look(300).await;
-    assert_eq!(allowed(&task), [10; 6], "a few, and no more after that");
+    assert_eq!(allowed(&task), [10; 6], "the total increase is limited");
 }
 
 fn request(candidate: Option<ServerAddr>, switchover: Option<Wish>) -> Request {
@@ -385,5 +385,5 @@ async fn probed_servers(follow: bool) -> Vec<ServerAddr> {
 #[tokio::test(start_paused = true)]
 async fn previously_discovered_servers_are_probed_from_startup() {
     assert_eq!(probed_servers(true).await, ["p", "r1", "r2"].map(addr));
-    assert_eq!(probed_servers(false).await, [addr("p")], "the owner alone says who belongs to it");
+    assert_eq!(probed_servers(false).await, [addr("p")], "without discovery, only the servers in the spec are probed");
 }

@@ -130,7 +130,7 @@ async fn recreated_primary_is_made_writable_after_its_new_address_is_persisted()
     let mut task = Task::start_with(servers, "p", History::default(), configure);
     task.world.saves.store(true, Ordering::Relaxed);
     task.look(60).await;
-    assert_eq!(task.begun(), 0, "its commits would wait for nobody");
+    assert_eq!(task.begun(), 0, "the primary stays read-only until its semi-sync replicas are persisted");
     task.world.keeps.store(true, Ordering::Relaxed);
     task.look(20).await;
     assert_eq!(*task.world.members.lock().unwrap(), Some(membership("p", &["r1", "r2"])));

@@ -28,7 +28,7 @@ async fn a_record_that_seems_unfinished_again_does_not_replace_a_newer_one() {
     *task.world.left.lock().unwrap() = Some(older);
     task.history.send_replace(replayed);
     sleep(Duration::from_millis(50)).await;
-    assert!(task.world.left.lock().unwrap().is_none(), "it is claimed");
+    assert!(task.world.left.lock().unwrap().is_none(), "the record should be taken over");
     let known = task.picture().await;
     let last = known.history.last.as_ref().map(|last| last.epoch);
     assert_eq!((known.snapshot.primary.clone(), last), (Some(addr("p")), Some(Epoch(9))));

@@ -104,9 +104,9 @@ proptest! {
         prop_assert_eq!(prediction.would_promote.as_ref(), promoted, "{:?}\n{:?}\n{}", prediction, record, world.log.join("\n"));
         prop_assert_eq!(prediction.does == Deed::FailsOver, promoted.is_some());
         prop_assert_eq!(ready, promoted.is_some(), "{:?}", prediction);
-        for one in prediction.replicas.iter().filter(|one| !one.fate.starts_with("is left alone")) {
+        for one in prediction.replicas.iter().filter(|one| !one.fate.starts_with("would not be changed")) {
             let lost = record.lost_replicas.contains(&one.server);
-            prop_assert_eq!(lost, one.fate.starts_with("is left behind"), "{:?}\n{:?}", one, record);
+            prop_assert_eq!(lost, one.fate.starts_with("could not replicate"), "{:?}\n{:?}", one, record);
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn codes(scenario: &Scenario) -> Vec<String> {
 
 /// Runs the scenario and checks all of its expectations.
 pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
-    assert!(!scenario.lines("expect").is_empty(), "{}: expects not even \"nothing\"", scenario.title);
+    assert!(!scenario.lines("expect").is_empty(), "{}: the expect section is missing", scenario.title);
     let (snapshot, policy) = world::play(scenario);
     analyses(scenario, &analyse(&snapshot, &policy))?;
     failover(scenario, snapshot, &policy)
@@ -56,7 +56,7 @@ fn analyses(scenario: &Scenario, found: &[Analysis]) -> Result<(), String> {
         return Err(difference(scenario, &wanted, found));
     }
     if let Some(bare) = found.iter().find(|analysis| analysis.evidence.is_empty()) {
-        return Err(format!("{}: {} rests on nothing", scenario.title, head(bare)));
+        return Err(format!("{}: {} has no evidence", scenario.title, head(bare)));
     }
     let mut index = 0_usize;
     for line in lines.iter().filter(|line| line.text != "nothing") {

@@ -57,7 +57,7 @@ fn no_primary_is_determined_until_all_servers_were_probed() {
 fn never_probed_primary_is_identified_by_its_replicas_once_proven_alive() {
     let mut cluster = cluster(&["a", "b", "c"], &[("b", "a"), ("c", "a")]);
     cluster.fail("a", FailureKind::Refused);
-    assert_eq!(primary(&mut cluster), None, "it may still be starting");
+    assert_eq!(primary(&mut cluster), None, "the server may still be starting");
     cluster.fail("a", FailureKind::Credentials);
     assert_eq!(primary(&mut cluster), Some("a".to_owned()));
 }
@@ -134,7 +134,7 @@ fn external_switchover_is_adopted_once_complete() {
     dead.snapshot.primary = Some(addr("old"));
     assert_eq!(primary(&mut dead), Some("old".to_owned()), "both accept writes");
     dead.fail("old", FailureKind::Silent);
-    assert_eq!(primary(&mut dead), Some("new".to_owned()), "nobody follows the dead one any more");
+    assert_eq!(primary(&mut dead), Some("new".to_owned()), "the dead primary has no replicas left");
 }
 
 #[test]
