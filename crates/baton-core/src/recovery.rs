@@ -36,7 +36,6 @@ mod stage;
 mod stored;
 mod timings;
 
-use blocked::blocked_message;
 pub use blocked::blocked_reason;
 pub use kind::RecoveryKind;
 pub use stored::Stored;
@@ -51,7 +50,7 @@ use super::{
     gtid::GtidSet,
     hook::wanted::Run,
     id::{Epoch, ServerAddr},
-    step::Action,
+    step::{Action, ActionError},
 };
 
 /// Progress of a recovery.
@@ -229,14 +228,13 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Checks whether two outcomes are equal, ignoring durations in milliseconds in their messages.
-    fn is_like(&self, other: &Self) -> bool {
-        fn untimed(text: &str) -> impl Iterator<Item = &str> {
-            let next = text.split(' ').skip(1).chain([""]);
-            text.split(' ').zip(next).filter(|(_, next)| !next.starts_with("ms")).map(|(word, _)| word)
+    /// Checks whether two outcomes are equal apart from the digits in their messages, such as the duration of a timeout.
+    fn eq_ignoring_digits(&self, other: &Self) -> bool {
+        fn without_digits(text: &str) -> impl Iterator<Item = char> {
+            text.chars().filter(|char| !char.is_ascii_digit())
         }
         match (self, other) {
-            (Self::Failed(one), Self::Failed(other)) => untimed(one).eq(untimed(other)),
+            (Self::Failed(one), Self::Failed(other)) => without_digits(one).eq(without_digits(other)),
             _ => self == other,
         }
     }
@@ -382,9 +380,24 @@ impl Recovery {
     }
 
     /// Appends a step, unless the step limit is reached. A `ForgetSource` step is exempt, because housekeeping reads
-    /// it.
+    /// it. Failures whose messages differ only in their digits count as retries with the same result.
     pub fn note(&mut self, step: StepRecord) {
-        let same = |other: &&mut StepRecord| other.step == step.step && other.outcome.is_like(&step.outcome);
+        self.append_step(step, Outcome::eq_ignoring_digits);
+    }
+
+    /// Like [`Self::note`], for a caller that has the step's typed `error`.
+    ///
+    /// Only a connection failure differs between retries, in how long it took. The digits of any other error, such as a
+    /// MySQL error number, are significant. Earlier steps are stored as text, so they cannot be compared by type.
+    pub(crate) fn note_attempt(&mut self, step: StepRecord, error: Option<&ActionError>) {
+        match error {
+            Some(ActionError::Contact { .. }) => self.note(step),
+            _ => self.append_step(step, Outcome::eq),
+        }
+    }
+
+    fn append_step(&mut self, step: StepRecord, same_outcome: fn(&Outcome, &Outcome) -> bool) {
+        let same = |other: &&mut StepRecord| other.step == step.step && same_outcome(&other.outcome, &step.outcome);
         let mut of_server = self.steps.iter_mut().rev().filter(|other| other.server == step.server);
         // A step may be retried for hours with the same result. Keep only its first and its latest attempt.
         let newest = of_server.next().filter(same);
@@ -399,13 +412,36 @@ impl Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        observation::{Failure, FailureKind},
+        testing::{record::recovery, snapshot::addr},
+        time::Mono,
+    };
+
+    /// Returns the number of steps that a record keeps of attempts that fail with `errors`.
+    fn steps_kept(errors: [ActionError; 3]) -> usize {
+        let mut record = recovery(1, "a", &addr("p"));
+        record.steps.clear();
+        for error in errors {
+            let (step, outcome) = (Action::Fence.name().to_owned(), Outcome::Failed(error.to_string()));
+            record
+                .note_attempt(StepRecord { step, server: addr("p"), started_ms: 0, took_ms: 0, outcome }, Some(&error));
+        }
+        record.steps.len()
+    }
 
     #[test]
-    fn failures_that_differ_only_in_duration_are_alike() {
-        let failed = |text: &str| Outcome::Failed(text.to_owned());
-        let one = failed("no answer within 993 ms (1045)");
-        assert!(one.is_like(&failed("no answer within 1000 ms (1045)")));
-        assert!(!one.is_like(&failed("no answer within 993 ms (1046)")), "another error");
-        assert!(!one.is_like(&failed("no answer within 993 s (1045)")) && !one.is_like(&Outcome::Done));
+    fn only_retries_with_the_same_error_are_merged() {
+        let timeout = |duration: &str| {
+            let failure =
+                Failure { at: Mono(0), kind: FailureKind::Silent, message: format!("timed out after {duration}") };
+            ActionError::Contact { server: addr("p"), failure }
+        };
+        let refused = |code| ActionError::Refused { server: addr("p"), statement: "SET", code, message: String::new() };
+        assert_eq!(steps_kept(["993 ms", "1000 ms", "7 ms"].map(timeout)), 2);
+        assert_eq!(steps_kept(["993 ms", "993 ms", "993 s"].map(timeout)), 3);
+        assert_eq!(steps_kept([1045, 1045, 1045].map(refused)), 2);
+        assert_eq!(steps_kept([1045, 1045, 1046].map(refused)), 3, "the error numbers differ");
+        assert!(!Outcome::Failed(String::new()).eq_ignoring_digits(&Outcome::Done));
     }
 }

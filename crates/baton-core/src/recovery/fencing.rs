@@ -247,22 +247,19 @@ impl Machine {
         let needs = self.durability.fence_needs().max(1);
         let lost = stopped.saturating_sub(self.vouching().len());
         let reason = match self.unguarded() {
-            Some(open) => format!("blocked: {open} was to become the primary and may accept writes: it must answer"),
+            Some(open) => format!("{open} was to become the primary and may accept writes: it must answer"),
             None if lost > 0 => format!(
-                "blocked: of the {needs} replicas that must be stopped to fence the old primary {stopped} answer, and \
+                "of the {needs} replicas that must be stopped to fence the old primary {stopped} answer, and \
                  {lost} of them lost data: what those acknowledged may be nowhere else"
             ),
-            None => format!(
-                "blocked: {stopped} of the {needs} replicas that must be stopped to fence the old primary answer"
-            ),
+            None => format!("{stopped} of the {needs} replicas that must be stopped to fence the old primary answer"),
         };
         let reason = match self.old_lacks_some() {
             true => format!("{reason}; {} is back and lacks transactions that it had", self.record.old_primary),
             false => reason,
         };
-        if self.record.message != reason && gate.now.since_ms(self.stage_since) >= ACTION_MS {
-            self.record.message = reason;
-            effects.push(Effect::Save);
+        if gate.now.since_ms(self.stage_since) >= ACTION_MS {
+            self.mark_blocked(&reason, effects);
         }
     }
 

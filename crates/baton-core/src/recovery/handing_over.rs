@@ -108,10 +108,8 @@ impl Machine {
     /// server is unreachable.
     fn ask_chosen(&mut self, chosen: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
         let silent = self.members.get(chosen).is_some_and(|member| member.error.is_some());
-        let reason = format!("blocked: {chosen} was to become the primary: it must answer");
-        if silent && self.record.message != reason {
-            self.record.message = reason;
-            effects.push(Effect::Save);
+        if silent {
+            self.mark_blocked(&format!("{chosen} was to become the primary: it must answer"), effects);
         }
         if gate.now >= self.retry_at {
             self.retry_at = gate.now.plus_ms(RETRY_MS);

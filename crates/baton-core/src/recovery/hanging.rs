@@ -56,7 +56,7 @@ impl Machine {
             self.give_up(Phase::Failed, reason.to_owned(), gate, effects);
             return;
         }
-        let mut reason = "blocked: too few replicas are left to acknowledge what a new primary commits".to_owned();
+        let mut reason = "too few replicas are left to acknowledge what a new primary commits".to_owned();
         if back.is_some() {
             let old = &self.record.old_primary;
             reason =
@@ -65,10 +65,7 @@ impl Machine {
         if self.old_lives.is_some() && self.chosen_before().next().is_some() {
             self.fence_old(gate, effects);
         }
-        if self.record.message != reason {
-            self.record.message = reason;
-            effects.push(Effect::Save);
-        }
+        self.mark_blocked(&reason, effects);
         self.shortage.tried = Some((self.stopped().len(), gate.now.plus_ms(AGAIN_MS)));
         let all: Vec<_> = self.members.keys().cloned().collect();
         for addr in all {

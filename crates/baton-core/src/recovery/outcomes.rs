@@ -205,13 +205,14 @@ impl Machine {
             Ok(_) => Outcome::Done,
             Err(error) => Outcome::Failed(error.to_string()),
         };
-        self.record.note(StepRecord {
+        let step = StepRecord {
             step: action.name().to_owned(),
             server: server.clone(),
             started_ms: started.since_ms(self.first_sign),
             took_ms: gate.now.since_ms(started),
             outcome,
-        });
+        };
+        self.record.note_attempt(step, result.as_ref().err());
         if *server == self.record.old_primary {
             self.old_acted(gate, &action, result);
             return;

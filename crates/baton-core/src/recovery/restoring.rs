@@ -33,12 +33,7 @@ impl Machine {
         if !self.untouched() && holds(Rule::OpenedStays) {
             let members = &self.members;
             self.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.stopped));
-            let reason =
-                super::blocked_message(&format!("{reason}; a server that was chosen before may have been written to"));
-            if self.record.message != reason {
-                self.record.message = reason;
-                effects.push(Effect::Save);
-            }
+            self.mark_blocked(&format!("{reason}; a server that was chosen before may have been written to"), effects);
             if gate.now >= self.retry_at {
                 // Stop any replica that responds again, so that it can be chosen.
                 self.stop_receivers(gate, effects);
