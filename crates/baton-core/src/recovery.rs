@@ -3,42 +3,42 @@
 //! [`Recovery`] is a write-ahead journal, stored as the `status` of a `MysqlFailover`. The executor is the process that
 //! runs the state machine: the leader or a Job. Any executor can resume a recovery from the record and fresh probes.
 
-mod acking;
+mod abort;
 mod blocked;
-mod broken_off;
-mod catching_up;
-mod completing;
-mod fencing;
-mod filtered;
-mod following;
-mod force;
-mod forcing;
 #[cfg(feature = "testing")]
-mod forget;
+mod canonical;
+mod catch_up;
+mod complete;
+mod deleted;
+mod events;
+mod fence;
+mod forced;
 mod gone;
-mod handing_over;
-mod hanging;
-mod intent;
+mod init;
+mod job;
 mod kind;
-pub mod leave;
-mod leaving;
 pub mod machine;
-mod making;
 mod member;
-mod moving;
-mod outcomes;
-mod pending;
-mod promoting;
-mod reopening;
-mod restoring;
-mod shortage;
-mod stage;
-mod stored;
+mod old_primary;
+mod persist;
+mod promote;
+mod readdress;
+mod reopen;
+mod repoint;
+mod route;
+mod select;
+mod semi_sync;
+mod switchover;
 mod timings;
+
+/// Handoff of a recovery from the leader to a Job.
+pub mod leave {
+    pub use super::job::When;
+}
 
 pub use blocked::blocked_reason;
 pub use kind::RecoveryKind;
-pub use stored::Stored;
+pub use persist::Stored;
 pub use timings::Timings;
 
 use std::collections::BTreeMap;

@@ -1,6 +1,9 @@
 //! Servers that the user has declared permanently gone (`goneServers`). The recovery does not wait for them.
 
-use super::{Evidence, machine::Machine, stage::Stage};
+use super::{
+    Evidence,
+    machine::{Machine, Stage},
+};
 use crate::{id::ServerAddr, policy::Policy, snapshot::Snapshot};
 
 impl Machine {

@@ -7,12 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Phase, Recovery, Stored,
-    force::{Force, Reopen},
-    leave::Leaving,
-    member::Member,
-    shortage::Shortage,
-    stage::{Stage, Winner},
+    Phase, Recovery, Stored, forced::Force, job::Leaving, member::Member, promote::Winner, reopen::Reopen,
+    select::Shortage,
 };
 use crate::{
     candidate::CatchUp,
@@ -24,6 +20,14 @@ use crate::{
     step::{Action, ActionError},
     time::Mono,
 };
+
+/// Timeout of an ordinary action, in milliseconds.
+pub(super) const ACTION_MS: u64 = 1000;
+/// Delay before a retry, in milliseconds.
+pub(super) const RETRY_MS: u64 = 300;
+/// Safety margin before the end of leadership, in milliseconds. An irrevocable action must start at least this long
+/// before its deadline, and the deadline is this long before leadership ends.
+pub(super) const MARGIN_MS: u64 = 150;
 
 /// An operation for the engine to perform. At most one action per server is in flight.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +90,23 @@ impl Gate {
     pub fn remaining_ms(&self) -> u64 {
         self.leader_until.since_ms(self.now)
     }
+}
+
+/// Current stage of the state machine. Stages exist only in memory, and are more detailed than the persisted phase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Begin,
+    Fence,
+    Promote,
+    Route,
+    Complete,
+    /// The record is being handed off to a Job.
+    Leave,
+    /// Stopped receivers are being restarted, without a promotion. The record then ends in this phase.
+    Restore(Phase),
+    /// The old primary is being made writable again. `Restore` follows.
+    Reopen,
+    Done,
 }
 
 /// State machine for the recovery of one primary.
@@ -274,8 +295,3 @@ impl Machine {
         gate.now.since_ms(self.first_sign)
     }
 }
-
-/// Timeout of an ordinary action, in milliseconds.
-pub(super) const ACTION_MS: u64 = 1000;
-/// Delay before a retry, in milliseconds.
-pub(super) const RETRY_MS: u64 = 300;

@@ -11,6 +11,8 @@ use crate::{
     time::Mono,
 };
 
+/// Number of consecutive failed actions after which a server is skipped.
+pub(super) const FAILURES_MAX: u32 = 3;
 /// Maximum wait for a probe that confirms that a replica replicates from the new primary, in milliseconds.
 const DOUBT_MS: u64 = 1500;
 
@@ -145,8 +147,39 @@ impl Member {
             _ => {}
         }
     }
+
+    /// Resets the replica for a new round of fencing. Its receiver will be stopped unless a fresh probe shows that it
+    /// replicates from the chosen server.
+    pub(super) fn begin_again(&mut self) {
+        let follows = self.follows;
+        self.leave();
+        self.may_stay = follows;
+    }
+
+    /// Marks the receiver as still to be stopped. If the replica was replicating from the chosen server, an abort
+    /// repoints it to the old primary.
+    pub(super) fn leave(&mut self) {
+        self.held |= self.follows && !self.rests;
+        self.begin_anew();
+    }
+
+    /// Decides from a fresh probe whether the receiver may keep running. A replica with semi-sync disabled may not: it
+    /// may have to send ACKs, and enabling them requires a reconnect.
+    pub(super) fn stays(&mut self, seen: &Observation, winner: Option<&ServerAddr>) {
+        let acks = seen.semi_sync.replica_enabled != Some(false);
+        // A receiver that is still connecting does not qualify, because its next attempt may be a minute away.
+        let runs = seen.channels.iter().any(|channel| channel.receiver == Receiver::Running);
+        let stays = acks && runs && only_from(seen, winner);
+        (self.ahead, self.follows, self.may_stay) = (stays, stays, false);
+    }
 }
 
 pub(super) fn receivers_stopped(seen: &Observation) -> bool {
     seen.channels.iter().all(|channel| channel.receiver == Receiver::Stopped)
+}
+
+/// Checks that a server receives from no source other than `winner`.
+pub(super) fn only_from(seen: &Observation, winner: Option<&ServerAddr>) -> bool {
+    let away = |channel: &Channel| channel.receiver == Receiver::Stopped || channel.source.as_ref() == winner;
+    seen.channels.iter().all(away)
 }

@@ -1,33 +1,34 @@
-//! Fencing and candidate selection: stops the replicas' receivers, proves that the old primary can confirm no more
-//! commits, and compares the replicas' GTID sets.
+//! Fencing: stops the replicas' receivers, and proves that the old primary can confirm no more commits.
+//!
+//! When a new executor resumes the recovery, replicas that already replicate from the chosen server keep their
+//! receivers running. Clients may be writing to that server, and it can take up to a second to process ACKs from a
+//! replica that reconnects.
 
 use std::collections::BTreeMap;
 
 use super::{
-    Outcome, Phase, Recovery, StepRecord, Verdict,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
+    Phase,
+    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
     member::Member,
-    stage::{Stage, Winner},
+    promote::Winner,
 };
 use crate::{
-    candidate::{Ballot, Chosen, NoCandidate},
+    candidate::Chosen,
     gtid::GtidSet,
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
     rules::{Rule, holds},
     step::Action,
+    time::Mono,
 };
 
+/// Maximum time for which an epoch write that waits for an ACK prevents a return to the old primary, in milliseconds.
+const EPOCH_MS: u64 = 30_000;
 /// Time to wait for replicas that the fencing quorum does not need, in milliseconds.
 const GRACE_MS: u64 = 300;
 /// Time to wait for slow replicas without semi-sync, in milliseconds. It is longer because any replica may be the only
 /// one with the latest transactions.
 const GRACE_ASYNC_MS: u64 = 1000;
-/// Time to wait for receivers to stop when a live old primary is fenced directly and needs no quorum, in milliseconds.
-const STOP_MS: u64 = 3000;
-/// Maximum length of a GTID set quoted in a message, in bytes. For a longer set, the message gives the number of
-/// transactions.
-const NAMED_LEN_MAX: usize = 1000;
 
 impl Machine {
     pub(super) fn enter_fencing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
@@ -44,20 +45,6 @@ impl Machine {
         if !self.enter_forcing(gate, effects) {
             self.stop_receivers(gate, effects);
         }
-    }
-
-    /// Removes the old primary from routing, unless a switchover has not blocked its writes yet.
-    pub(super) fn withdraw(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if !self.withdrawn && !self.routing && gate.now >= self.route_at && !self.still_serves() {
-            self.routing = true;
-            effects.push(Effect::Route(None));
-        }
-    }
-
-    /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
-    /// fenced (safety.md, "Failing over", 6).
-    pub(super) fn led_away(&self) -> bool {
-        self.withdrawn || self.stage == Stage::Complete
     }
 
     /// Returns to the fencing stage, which stops running receivers and repeats candidate selection.
@@ -153,13 +140,6 @@ impl Machine {
     /// and no server chosen earlier is writable or wrote transactions that the old primary lacks.
     fn needless(&self) -> bool {
         self.old_lives.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched()
-    }
-
-    /// Checks whether the old primary came back during fencing without some transactions that it had. Its clients would
-    /// not see commits that were confirmed to them.
-    pub(super) fn old_lacks_some(&self) -> bool {
-        let back = self.old_lives.as_ref().or(self.shortage.old.as_ref());
-        self.stage == Stage::Fence && self.force.is_none() && back.is_some_and(|old| !self.is_whole(old))
     }
 
     /// Checks that no client can have written to any server that this recovery chose.
@@ -270,141 +250,61 @@ impl Machine {
         stopped.filter_map(|(addr, member)| Some((addr.clone(), member.seen.clone()?))).collect()
     }
 
-    fn choose(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        self.record.phase = Phase::Choosing;
-        let replicas = self.stopped();
-        let unreachable =
-            |member: &Member| member.error.clone().unwrap_or_else(|| "it did not answer in time".to_owned());
-        let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
-        let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
-        let seen = self.chosen_before().filter_map(|addr| self.members.get(addr)?.seen.as_ref());
-        // After a takeover, this executor may never have probed a chosen server that has since failed. Its UUID is in
-        // the record.
-        let known = self.chosen_before().filter_map(|addr| self.record.server_uuids.get(addr));
-        let chosen_before = seen.map(|seen| &seen.identity.uuid).chain(known).cloned().collect();
-        let (old, lossless) = self.old_known();
-        let known_uuid = self.record.old_primary_uuid.as_deref();
-        let mut trial = None;
-        // Each candidate is tried on a clone of the machine. Without semi-sync no commit can hang, so skip the clone.
-        let waits = self.record.wait_count > 0;
-        let hangs = |chosen: &Chosen| {
-            if !waits {
-                return false;
-            }
-            let trial = trial.get_or_insert_with(|| self.clone());
-            let (server, set) = (Some(chosen.server.clone()), Some(chosen.set.clone()));
-            (trial.record.new_primary, trial.record.promoted_set) = (server, set);
-            trial.would_hang()
+    /// Checks whether the old primary can confirm no more commits.
+    ///
+    /// For a dead primary, the quorum of stopped replicas suffices. One that may be alive must be fenced directly,
+    /// unless the quorum is stopped and semi-sync is lossless.
+    pub(super) fn fence_holds(&self) -> bool {
+        let quorum = self.fenced();
+        match &self.force {
+            None => quorum,
+            Some(_) if !holds(Rule::ForcedProof) => true,
+            Some(force) => self.old_fenced || quorum && (force.dead || self.durability.lossless),
+        }
+    }
+
+    /// Checks whether the epoch write is waiting for an ACK on the chosen server, for at most `EPOCH_MS`.
+    ///
+    /// An unreachable replica may already have that transaction. Neither it nor the chosen server could then replicate
+    /// from the old primary.
+    pub(super) fn epoch_waits(&self, now: Mono) -> bool {
+        let Some(chosen) = &self.record.new_primary else { return false };
+        let source = self.members.get(chosen).and_then(|member| member.seen.as_ref()?.semi_sync.source.as_ref());
+        // A blocked applier also counts as a waiting session (M10), so require an applied relay log.
+        let waits = source.is_some_and(|source| source.waiting > 0) && self.drained(chosen);
+        waits && now.since_ms(self.stage_since) < EPOCH_MS
+    }
+
+    /// Stops, without the retry delay, the replicas that were only probed so far, and those that replicate from a
+    /// chosen server that failed to respond.
+    fn stop_the_rest(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get(addr));
+        let left = chosen.is_some_and(|member| !member.stopped && member.error.is_some()) && self.leave_chosen();
+        let unasked = |(addr, member): (&ServerAddr, &Member)| {
+            !member.left_old() && member.error.is_none() && !self.busy.contains_key(addr)
         };
-        let ballot = Ballot {
-            old_primary: &self.record.old_primary,
-            old_uuid: known_uuid.or(old.map(|seen| seen.identity.uuid.as_str())),
-            old,
-            old_set: self.old_set(),
-            replicas: &replicas,
-            absent: &absent,
-            rejected: &self.rejected,
-            chosen_before: &chosen_before,
-            wanted: self.wanted(gate),
-            policy: &self.policy,
-            semi_sync: self.durability.wait_count > 0 || self.policy.semi_sync.is_some(),
-            lossless,
-        };
-        let (decision, hang) = self.decide(&ballot, hangs);
-        self.record.candidates = decision.candidates;
-        if self.leaves_followers(decision.outcome.as_ref().ok()) {
+        if left || self.members.iter().any(unasked) {
             self.stop_receivers(gate, effects);
-            return;
-        }
-        match decision.outcome {
-            Ok(_) if hang => self.lack_ackers(gate, effects),
-            // All semi-sync replicas were declared gone, so any other replica may be the most advanced. Wait for those
-            // that are still stopping.
-            Ok(_) if waits && self.durability.fence_needs() == 0 && self.somebody_stops(gate) => {
-                self.stop_again(gate, effects);
-            }
-            Ok(chosen) => self.promote(chosen, gate, effects),
-            Err(NoCandidate::Unfit(wanted, _)) if self.still_stops(gate, &wanted) => self.stop_again(gate, effects),
-            // Keep waiting instead of aborting: a replica with the needed transactions may come back.
-            Err(NoCandidate::NobodyAnswers) => {}
-            Err(_) if self.force.is_none() && self.spare_returned() => self.choose(gate, effects),
-            Err(reason) => {
-                let reason = format!("{reason}{}", self.out_of_reach(&reason, &replicas));
-                self.give_up(Phase::Refused, reason, gate, effects);
-            }
         }
     }
 
-    /// Gives a second chance to each server whose promotion failed and that responds again, because it may be the only
-    /// one with every transaction. Returns whether there was such a server.
-    fn spare_returned(&mut self) -> bool {
-        let before = self.rejected.len();
-        for (addr, member) in self.members.iter_mut().filter(|(_, member)| member.stopped && !member.spared) {
-            member.spared = self.rejected.remove(addr).is_some();
-        }
-        self.rejected.len() < before
+    /// Marks the replicas of the previously chosen server as still to be stopped, unless `chosen` is that same server
+    /// and needs no catch-up. Returns whether there are any; they must stop before the choice takes effect.
+    pub(super) fn leaves_followers(&mut self, chosen: Option<&Chosen>) -> bool {
+        let Some(before) = &self.record.new_primary else { return false };
+        let same = chosen.is_some_and(|chosen| chosen.server == *before && chosen.catch_up.is_none());
+        !same && self.leave_chosen()
     }
 
-    /// Returns a message suffix that names the transactions which prevent any promotion.
-    fn out_of_reach(&self, why: &NoCandidate, replicas: &BTreeMap<ServerAddr, Observation>) -> String {
-        let sets = |of: fn(&Observation) -> GtidSet, eligible: bool| {
-            let excluded = |addr: &ServerAddr| {
-                let mut judged = self.record.candidates.iter();
-                judged.any(|judged| judged.server == *addr && judged.verdict == Verdict::Excluded)
-            };
-            let sets = replicas.iter().filter(|(addr, _)| !eligible || !excluded(addr)).map(|(_, seen)| of(seen));
-            sets.fold(GtidSet::default(), |all, set| all.union(&set))
-        };
-        let all = sets(Observation::total, false);
-        let (missing, where_not) = match why {
-            NoCandidate::WouldLose(_) => (all.subtract(&sets(Observation::total, true)), "on no server that can be"),
-            NoCandidate::NobodyEligible => (
-                all.subtract(&sets(|seen| seen.executed.clone(), false)),
-                "in relay logs alone, of servers that cannot be",
-            ),
-            _ => return String::new(),
-        };
-        if missing.is_empty() {
-            return String::new();
-        }
-        let named = missing.to_string();
-        let named = if named.len() <= NAMED_LEN_MAX { named } else { format!("{} transactions", missing.count()) };
-        format!("; {where_not} promoted: {named}")
-    }
-
-    /// Checks whether to keep waiting for a replica's receiver to stop, which can take a second or two. Applies only if
-    /// the old primary may be alive. The failover of a dead primary waits for the fencing quorum anyway.
-    fn still_stops(&self, gate: Gate, replica: &ServerAddr) -> bool {
-        let early = self.force.is_some() && gate.now.since_ms(self.stage_since) < STOP_MS;
-        let gone = self.durability.gone.contains(replica);
-        early && !gone && self.members.get(replica).is_some_and(|member| !member.left_old() && !member.gone)
-    }
-
-    pub(super) fn somebody_stops(&self, gate: Gate) -> bool {
-        self.members.keys().any(|addr| self.still_stops(gate, addr))
-    }
-
-    fn promote(&mut self, chosen: Chosen, gate: Gate, effects: &mut Vec<Effect>) {
-        if let Some(before) = self.record.new_primary.take().filter(|before| *before != chosen.server) {
-            self.record.steps.insert(0, left_for_another(before, self.elapsed(gate)));
-        }
-        self.note_uuid(&chosen.server);
-        self.record.new_primary = Some(chosen.server);
-        self.record.promoted_set = Some(chosen.set);
-        self.record.lost = Some(chosen.loss);
-        self.record.timings.chosen = Some(self.elapsed(gate));
-        (self.catch_up, self.shortage.tried) = (chosen.catch_up, None);
-        self.record.message = String::new();
-        self.enter_promotion(gate, effects);
+    fn leave_chosen(&mut self) -> bool {
+        let mut following = self.members.values_mut().filter(|member| member.ahead).peekable();
+        let any = following.peek().is_some();
+        following.for_each(Member::leave);
+        any
     }
 }
 
 fn connects(member: &Member) -> bool {
     let connects = |channel: &Channel| channel.receiver == Receiver::Connecting;
     member.seen.as_ref().is_some_and(|seen| seen.channels.iter().all(connects))
-}
-
-fn left_for_another(server: ServerAddr, started_ms: u64) -> StepRecord {
-    let outcome = Outcome::Failed("another server was chosen after it".to_owned());
-    StepRecord { step: Recovery::LEFT.to_owned(), server, started_ms, took_ms: 0, outcome }
 }

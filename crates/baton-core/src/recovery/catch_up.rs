@@ -5,9 +5,9 @@
 
 use super::{
     Phase,
-    machine::{ACTION_MS, Effect, Gate, Machine},
-    promoting::{DRAIN_SLICE_MS, FAILURES_MAX, source_side_off},
-    stage::Stage,
+    machine::{ACTION_MS, Effect, Gate, Machine, Stage},
+    member::FAILURES_MAX,
+    promote::{DRAIN_SLICE_MS, source_side_off},
 };
 use crate::{
     candidate::CatchUp,

@@ -7,11 +7,9 @@ use std::collections::BTreeSet;
 
 use super::{
     Phase,
-    force::{Reopen, Step},
-    hanging::SHOWS_MS,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
-    promoting::{EPOCH_WAIT_MS, MARGIN_MS},
-    stage::Stage,
+    machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
+    old_primary::SHOWS_MS,
+    promote::EPOCH_WAIT_MS,
 };
 use crate::{
     gtid::GtidSet,
@@ -28,6 +26,36 @@ use crate::{
 const REOPEN_MS: u64 = 30_000;
 /// Time without a response after which a primary that had come back is presumed dead again, in milliseconds.
 const SILENCE_MS: u64 = 3000;
+
+/// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
+#[derive(Debug, Clone)]
+pub(super) struct Reopen {
+    /// Phase in which the recovery ends afterward.
+    pub(super) phase: Phase,
+    pub(super) step: Step,
+    /// Probe returned by the last action on the old primary.
+    pub(super) seen: Option<Observation>,
+    pub(super) error: Option<String>,
+    /// Time since which the old primary has not responded.
+    pub(super) silent_since: Option<Mono>,
+    /// The old primary has failed in the meantime.
+    pub(super) gone: bool,
+    /// The epoch write was sent, and may be waiting for a semi-sync ACK.
+    pub(super) told: bool,
+    /// Actions that succeeded, as (replica, action name). Each needs to run only once.
+    pub(super) done: BTreeSet<(ServerAddr, &'static str)>,
+}
+
+/// Next step in making the old primary writable again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Turn `offline_mode` off so that replicas and administrators can connect. The server stays read-only.
+    Open,
+    Claim,
+    SemiSync,
+    Epoch,
+    Unfence,
+}
 
 impl Machine {
     /// Checks whether an abort must make the old primary writable again, because this recovery made it read-only. A
@@ -278,7 +306,6 @@ mod tests {
         id::Epoch,
         recovery::Cause,
         testing::snapshot::{Cluster, addr, policy, transactions},
-        time::Mono,
     };
 
     /// A semi-sync replica has the epoch row before the primary shows it as executed. Any other additional transaction

@@ -1,30 +1,16 @@
 //! Address changes during a recovery. A recreated pod gets a new address, and is recognized by its `server_uuid`.
 
-use std::collections::BTreeMap;
-
 use super::{
     Recovery,
-    machine::{Gate, Machine},
-    stage::Stage,
+    machine::{Gate, Machine, Stage},
 };
 use crate::{
     id::ServerAddr,
     observation::Observation,
     pods::{self, rename, swapped},
     policy::Policy,
-    snapshot::{ServerState, Snapshot},
+    snapshot::Snapshot,
 };
-
-/// Returns the known UUIDs of all servers except the primary, by address.
-///
-/// Servers that take no part in the recovery are included. One may have the same identity as a failed server (MariaDB
-/// has only a numeric `server_id`), and must not be mistaken for that server at a new address.
-pub(super) fn uuids_of(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<ServerAddr, String> {
-    let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary);
-    let known =
-        |(addr, state): (&ServerAddr, &ServerState)| Some((addr.clone(), state.last.as_ref()?.identity.uuid.clone()));
-    others.filter_map(known).collect()
-}
 
 impl Recovery {
     /// Checks whether a probe of the old primary's address reached the old primary, and not another server that has

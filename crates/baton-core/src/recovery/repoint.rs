@@ -1,10 +1,22 @@
-//! Replicas that the previous failover could not repoint. Their receivers are stopped, and only the record shows that
+//! Repointing of replicas to the new primary.
+//!
+//! Replicas that cannot be repointed yet remain pending. Their receivers are stopped, and only the record shows that
 //! they still have to be repointed, so the next failover carries the list forward.
 
-use super::{Recovery, machine::Machine};
+use super::{
+    Recovery,
+    machine::{ACTION_MS, Effect, Gate, Machine},
+    member::FAILURES_MAX,
+    promote::source_side_off,
+};
 use crate::{
+    candidate,
+    durability::source_side_on,
+    id::ServerAddr,
     observation::Observation,
+    rules::{Rule, holds},
     snapshot::{ServerState, Snapshot},
+    step::Action,
     version::Flavor,
 };
 
@@ -21,6 +33,61 @@ impl Recovery {
 }
 
 impl Machine {
+    /// Starts the next action that repoints a replica to the new primary, if one is needed and possible.
+    pub(super) fn move_replica(&mut self, addr: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
+        let Some(winner) = self.record.new_primary.clone() else {
+            return;
+        };
+        if self.members.get_mut(addr).is_none_or(|member| member.in_doubt(gate.now)) {
+            return;
+        }
+        let Some(member) = self.members.get(addr) else {
+            return;
+        };
+        let due = !member.follows && member.failures < FAILURES_MAX && !self.busy.contains_key(addr);
+        if !due {
+            return;
+        }
+        // Without a probe of the chosen server, this executor cannot determine which replicas can replicate from it.
+        if self.members.get(&winner).is_none_or(|winner| winner.seen.is_none()) {
+            return;
+        }
+        if !member.stopped {
+            self.act(gate, addr, Action::StopReceiver, ACTION_MS, effects);
+            return;
+        }
+        if member.open() {
+            if self.led_away() {
+                self.act(gate, addr, Action::Fence, ACTION_MS, effects);
+            }
+            return;
+        }
+        if self.lost_reason(addr).is_some() || self.stuck(member).is_some() || member.rests && !self.needs(addr) {
+            return;
+        }
+        let acks = self.acknowledges(addr);
+        let undrained = member.seen.as_ref().is_some_and(Observation::moves_undrained);
+        let waits = member.seen.as_ref().filter(|seen| source_side_on(seen)).map(source_side_off);
+        let reopen = member.fenced.then_some(Action::SetReadOnly);
+        let drain = if undrained { None } else { self.drain(addr, gate) };
+        let (action, budget_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
+            (Some(step), _) => step,
+            (None, Some(action)) => (action, ACTION_MS),
+            (None, None) => (Action::Repoint { source: winner, semi_sync: acks }, ACTION_MS.saturating_mul(2)),
+        };
+        self.act(gate, addr, action, budget_ms, effects);
+    }
+
+    /// Returns why a stopped replica cannot replicate from the new primary.
+    pub(super) fn lost_reason(&self, addr: &ServerAddr) -> Option<String> {
+        let winner = self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()?;
+        let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
+        let (seen, have) = (member.seen.as_ref()?, winner.total().union(promoted));
+        let blank =
+            (member.rests && seen.blank(promoted)).then(|| "it is under maintenance, and has no GTIDs".to_owned());
+        candidate::cannot_follow(seen, winner, &have).or(blank)
+    }
+
     /// Copies the replicas that are still pending from `last`, the previous failover. They take no part in this
     /// failover and remain pending.
     pub fn carry_pending(&mut self, last: &Recovery, snapshot: &Snapshot) {
@@ -43,7 +110,6 @@ mod tests {
         id::Epoch,
         observation::Receiver,
         recovery::{Cause, Phase},
-        step::Action,
         testing::{
             record::recovery,
             snapshot::{Cluster, addr, policy, transactions},

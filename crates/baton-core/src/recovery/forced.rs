@@ -7,11 +7,9 @@
 //! the primary.
 
 use super::{
-    Evidence, Phase,
-    force::HandOver,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
-    promoting::FAILURES_MAX,
-    stage::Stage,
+    Evidence, Phase, Recovery,
+    machine::{ACTION_MS, Effect, Gate, Machine, Stage},
+    member::FAILURES_MAX,
 };
 use crate::{
     gtid::GtidSet,
@@ -19,7 +17,7 @@ use crate::{
     observation::Observation,
     rules::{Rule, holds},
     snapshot::Snapshot,
-    step::{Action, ActionError},
+    step::Action,
     time::Mono,
 };
 
@@ -29,6 +27,76 @@ const PROOF_MS: u64 = 10_000;
 const HAND_OVER_MS: u64 = 3000;
 /// Duration of one wait for an applier, in milliseconds. The GTID sets are checked after each wait.
 pub(super) const HAND_OVER_SLICE_MS: u64 = 250;
+
+/// In-memory state of a recovery whose old primary may be alive.
+#[derive(Debug, Clone)]
+pub(super) struct Force {
+    /// The old primary is presumed dead, or it does not respond and the record states that it was fenced.
+    pub(super) dead: bool,
+    /// Probe of the old primary from before this executor changed anything on it.
+    pub(super) before: Option<Observation>,
+    /// Probe of the old primary from after this executor blocked its writes or fenced it.
+    pub(super) after: Option<Observation>,
+    /// Time of the probe that confirmed the latest fence or write block.
+    pub(super) fenced_at: Option<Mono>,
+    /// This recovery may have made the old primary read-only or fenced it.
+    pub(super) touched: bool,
+    /// The recovery was resumed, so a previous executor may have made the old primary read-only or fenced it.
+    pub(super) resumed: bool,
+    /// Takeover time of an asynchronous switchover whose old primary is writable. Its writes were never blocked, or the
+    /// block was undone. A probe started after this time shows whether another server was promoted.
+    pub(super) given_back: Option<Mono>,
+    /// Commits on the old primary hang, so statements that would wait for them are skipped.
+    pub(super) hangs: bool,
+    pub(super) hand_over: HandOver,
+    /// Time at which the switchover started to block writes.
+    pub(super) blocked_since: Option<Mono>,
+    /// Time at which the replicas stopped receiving from the old primary. It is persisted as `timings.fenced` only with
+    /// the epoch write, the point of no return. Until then the old primary may have to be made writable again while the
+    /// record cannot be updated.
+    pub(super) left_at: Option<u64>,
+    /// Error of the last action on the old primary, or another reason to abort the switchover.
+    pub(super) error: Option<String>,
+}
+
+/// Progress of stopping writes on a live old primary and sending its last transactions to the replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum HandOver {
+    /// Finished, or not needed.
+    Over,
+    /// The old primary is still writable while the candidate catches up and its promotion lock is taken.
+    Prepares,
+    /// The statement that blocks writes was sent.
+    Asked,
+    /// Waiting, since the given time, for the replicas to receive this GTID set.
+    Sends(GtidSet, Mono),
+}
+
+impl Force {
+    /// Returns the initial state, or `None` if the cause is a dead primary. `seen` is the latest probe of the old
+    /// primary, and `answers` is whether it currently responds.
+    pub(super) fn of(record: &Recovery, seen: Option<&Observation>, answers: bool) -> Option<Self> {
+        record.cause.spares_the_living().then(|| Self {
+            dead: record.stored().closed && !answers,
+            before: seen.cloned(),
+            after: None,
+            fenced_at: None,
+            touched: false,
+            resumed: false,
+            given_back: None,
+            hangs: false,
+            hand_over: HandOver::Over,
+            blocked_since: None,
+            left_at: None,
+            error: None,
+        })
+    }
+
+    /// Checks whether the old primary may still accept writes because the write block is not confirmed yet.
+    pub(super) fn still_serves(&self) -> bool {
+        matches!(self.hand_over, HandOver::Prepares | HandOver::Asked)
+    }
+}
 
 impl Machine {
     /// Records that probes show the old primary of a forced failover or switchover to be dead.
@@ -188,51 +256,6 @@ impl Machine {
         self.act(gate, &old, action, ACTION_MS, effects);
     }
 
-    /// Checks whether the old primary can confirm no more commits.
-    ///
-    /// For a dead primary, the quorum of stopped replicas suffices. One that may be alive must be fenced directly,
-    /// unless the quorum is stopped and semi-sync is lossless.
-    pub(super) fn fence_holds(&self) -> bool {
-        let quorum = self.fenced();
-        match &self.force {
-            None => quorum,
-            Some(_) if !holds(Rule::ForcedProof) => true,
-            Some(force) => self.old_fenced || quorum && (force.dead || self.durability.lossless),
-        }
-    }
-
-    /// Returns the probe of the old primary to use in candidate selection, and whether it is proven that no other
-    /// commit was confirmed.
-    ///
-    /// With lossless semi-sync and a stopped quorum, the probe from before fencing is used: a later commit that reached
-    /// no replica was never confirmed, so it is no loss. Otherwise the probe taken after a direct fence is the proof.
-    pub(super) fn old_known(&self) -> (Option<&Observation>, bool) {
-        let copied = self.durability.lossless && self.fenced();
-        match &self.force {
-            None => (self.old.as_ref(), self.durability.lossless),
-            Some(force) if copied => (force.before.as_ref(), true),
-            Some(force) => (force.after.as_ref().or(self.old.as_ref()), self.old_fenced),
-        }
-    }
-
-    /// Returns the GTID set that the old primary is known to have had.
-    ///
-    /// This is its set after it was fenced directly, unless lossless semi-sync and the quorum make that irrelevant.
-    /// Otherwise it is the set that the first executor saw before the recovery began.
-    pub(super) fn old_set(&self) -> Option<&GtidSet> {
-        let copied = self.durability.lossless && self.fenced();
-        let after = self.force.as_ref().filter(|_| !copied).and_then(|force| force.after.as_ref());
-        let (old, _) = self.old_known();
-        let seen = || old.map(|seen| &seen.executed);
-        after.map(|seen| &seen.executed).or(self.record.old_primary_set.as_ref()).or_else(seen)
-    }
-
-    /// Checks whether the old primary still has every transaction that it is known to have had. A server restored from
-    /// a backup may not.
-    pub(super) fn is_whole(&self, old: &Observation) -> bool {
-        self.old_set().is_none_or(|known| old.executed.contains(known))
-    }
-
     fn unproven(&self) -> String {
         let (old, stopped) = (&self.record.old_primary, self.stopped());
         let why = match self.force.as_ref().and_then(|force| force.error.as_ref()) {
@@ -256,55 +279,6 @@ impl Machine {
                 "{old} could still accept writes: {why}, and {} of the {needs} replicas that must be stopped are",
                 stopped.len()
             ),
-        }
-    }
-
-    /// Checks whether a probe of the old primary is stale: it started before the fence, or a switchover's write block,
-    /// was confirmed.
-    pub(super) fn was_before_fence(&self, seen: &Observation) -> bool {
-        let closed = self.old_fenced || self.record.cause.hands_over();
-        let fenced_at = self.force.as_ref().and_then(|force| force.fenced_at).filter(|_| closed);
-        fenced_at.is_some_and(|fenced_at| seen.at.0.saturating_sub(seen.took_ms) <= fenced_at.0)
-    }
-
-    /// Handles the result of an action on the old primary.
-    pub(super) fn old_acted(&mut self, gate: Gate, action: &Action, result: Result<Box<Observation>, ActionError>) {
-        if *action == Action::Look {
-            self.old_looked(result);
-            return;
-        }
-        if *action == Action::Fence {
-            self.old_fenced = result.is_ok();
-            if let Some(closed) = result.as_deref().ok().filter(|seen| !seen.settings.writable()) {
-                (self.old_lives, self.shortage.old) = (None, Some(closed.clone()));
-            }
-        }
-        if self.stage == Stage::Reopen {
-            self.reopen_acted(gate, action, result.as_deref().ok(), result.as_ref().err());
-            return;
-        }
-        if *action == Action::BlockWrites {
-            self.writes_blocked(gate, result.as_ref().map(|seen| seen.executed.clone()));
-        }
-        if self.record.cause.hands_over() && result.as_ref().is_err_and(ActionError::found_no_process) {
-            self.presume_dead();
-        }
-        let error = result.as_ref().err().map(ToString::to_string);
-        let Some(force) = &mut self.force else { return };
-        if error.is_some() {
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
-        }
-        force.error = error;
-        let seen = result.ok();
-        if *action == Action::SetReadOnly && force.hand_over == HandOver::Asked {
-            // If setting `read_only` failed, the set is empty, so the recovery goes straight on to fencing.
-            let set = seen.as_ref().map(|seen| seen.executed.clone()).unwrap_or_default();
-            force.hand_over = HandOver::Sends(set, gate.now);
-        }
-        if let Some(seen) = seen {
-            force.fenced_at = matches!(action, Action::Fence | Action::BlockWrites).then_some(seen.at);
-            force.after = Some(*seen);
-            self.old_lives = None;
         }
     }
 }

@@ -1,19 +1,20 @@
-//! Constructors of the state machine, for a new recovery and for one resumed from its record.
+//! Constructors of the initial record, which is persisted before any server is changed, and of the state machine: for a
+//! new recovery, and for one resumed from its record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Cause, Part, Recovery,
-    force::{Force, set_of, uuid_of},
-    leave::Leaving,
-    machine::Machine,
+    Cause, Part, Phase, Recovery, Timings,
+    forced::Force,
+    job::Leaving,
+    machine::{Machine, Stage},
     member::{Member, receivers_stopped},
-    moving::uuids_of,
-    shortage::Shortage,
-    stage::{Stage, Winner},
+    promote::Winner,
+    select::Shortage,
 };
 use crate::{
     durability::Durability,
+    gtid::GtidSet,
     hook,
     id::{Epoch, ServerAddr},
     observation::{FailureKind, Observation},
@@ -22,6 +23,48 @@ use crate::{
     snapshot::{Reach, ServerState, Snapshot},
     time::Mono,
 };
+
+impl Recovery {
+    /// Creates a `Pending` record for the recovery of `cause.server`, with all other fields empty.
+    #[must_use]
+    pub fn intent(part: Part, epoch: Epoch, executor: &str, cause: Cause) -> Self {
+        Self {
+            record: String::new(),
+            part,
+            phase: Phase::Pending,
+            epoch,
+            executor: executor.to_owned(),
+            job: None,
+            old_primary: cause.server.clone(),
+            cause,
+            candidate: None,
+            switchover: None,
+            evidence: Vec::new(),
+            candidates: Vec::new(),
+            old_primary_uuid: None,
+            server_uuids: BTreeMap::new(),
+            old_primary_set: None,
+            old_primary_dead: false,
+            new_primary: None,
+            promoted_set: None,
+            lost: None,
+            lost_replicas: Vec::new(),
+            pending_replicas: Vec::new(),
+            resting_replicas: Vec::new(),
+            ackers: Vec::new(),
+            gone_ackers: Vec::new(),
+            unknown_ackers: 0,
+            wait_count: 0,
+            lossless: false,
+            steps: Vec::new(),
+            began_ms: None,
+            timings: Timings::default(),
+            hooks: Vec::new(),
+            message: String::new(),
+            acknowledged: false,
+        }
+    }
+}
 
 impl Machine {
     /// Creates the machine for a new recovery of `cause.server`, the primary in `snapshot`.
@@ -183,5 +226,58 @@ impl Machine {
             routing: false,
             led_back: false,
         }
+    }
+}
+
+/// Returns a server's last known executed set, unless it is too long to persist.
+fn set_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<GtidSet> {
+    let set = snapshot.last(server).map(|seen| seen.executed.clone());
+    set.filter(|set| set.to_string().len() <= Recovery::SET_LEN_MAX)
+}
+
+/// Returns a server's `server_uuid`: from its own probe, or else from its replicas if they all agree.
+fn uuid_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<String> {
+    let own = snapshot.last(server).map(|seen| seen.identity.uuid.clone());
+    let told = || {
+        let replicas = snapshot.replicas_of(server).into_iter().filter_map(|(_, state)| state.last.as_ref());
+        let channels = replicas.flat_map(|seen| &seen.channels);
+        let of = channels.filter(|channel| snapshot.source_of(channel) == Some(server));
+        let mut uuids: Vec<_> = of.filter_map(|channel| channel.source_uuid.as_ref()).collect();
+        uuids.dedup();
+        match uuids[..] {
+            [only] => Some(only.clone()),
+            _ => None,
+        }
+    };
+    own.or_else(told)
+}
+
+/// Returns the known UUIDs of all servers except the primary, by address.
+///
+/// Servers that take no part in the recovery are included. One may have the same identity as a failed server (MariaDB
+/// has only a numeric `server_id`), and must not be mistaken for that server at a new address.
+fn uuids_of(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<ServerAddr, String> {
+    let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary);
+    let known =
+        |(addr, state): (&ServerAddr, &ServerState)| Some((addr.clone(), state.last.as_ref()?.identity.uuid.clone()));
+    others.filter_map(known).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::snapshot::{Cluster, addr, uuid};
+
+    #[test]
+    fn uuid_of_an_unprobed_primary_comes_from_its_replicas() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        let of = |cluster: &Cluster| uuid_of(&cluster.snapshot, &addr("p"));
+        assert_eq!(of(&cluster), Some(uuid(1)));
+        cluster.snapshot.servers.get_mut(&addr("p")).unwrap().last = None;
+        assert_eq!(of(&cluster), Some(uuid(1)), "its replicas name it");
+        let replica = cluster.snapshot.servers.get_mut(&addr("r2")).unwrap();
+        replica.last.as_mut().unwrap().channels[0].source_uuid = Some(uuid(9));
+        assert_eq!(of(&cluster), None, "they do not agree");
     }
 }

@@ -1,16 +1,14 @@
-//! Promotion of the chosen server (the "winner") to a writable, routed primary.
+//! Promotion of the chosen server to a writable primary.
 //!
 //! With semi-sync, the first semi-sync replicas are repointed in parallel. If the chosen server keeps failing, the
 //! recovery returns to fencing and chooses another.
 
 use super::{
     Phase, Verdict,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
-    member::Member,
-    stage::{Stage, Winner},
+    machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
+    member::{FAILURES_MAX, Member},
 };
 use crate::{
-    candidate,
     durability::source_side_on,
     id::ServerAddr,
     observation::{Channel, Observation},
@@ -24,18 +22,25 @@ pub(super) const DRAIN_SLICE_MS: u64 = 250;
 const DRAIN_STUCK_MS: u64 = 10_000;
 /// Maximum wait for the epoch row, the first commit on the new primary, in milliseconds.
 pub(super) const EPOCH_WAIT_MS: u64 = 1500;
-/// Maximum wait for the old primary's endpoint to be removed, in milliseconds. The cluster must not stay without a
-/// primary because the operator lacks the permission to change routing.
-const WITHDRAW_MS: u64 = 3000;
 /// Maximum wait for the old primary's direct fence before the new primary is made writable, in milliseconds. Applies
 /// with semi-sync, where the old primary can already confirm nothing. A responsive server is fenced within this time,
 /// and an unresponsive one cannot be fenced at all.
 const FENCE_MS: u64 = 100;
-/// Safety margin before the end of leadership, in milliseconds. An irrevocable action must start at least this long
-/// before its deadline, and the deadline is this long before leadership ends.
-pub(super) const MARGIN_MS: u64 = 150;
-/// Number of consecutive failed actions after which a server is skipped.
-pub(super) const FAILURES_MAX: u32 = 3;
+
+/// Next step in the promotion of the chosen server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Winner {
+    /// Apply the relay log.
+    Drain,
+    /// Take the promotion lock.
+    Claim,
+    /// Enable the source side of semi-sync.
+    SemiSync,
+    /// Write the epoch row.
+    Epoch,
+    /// Make the server writable for clients.
+    Unfence,
+}
 
 impl Machine {
     pub(super) fn enter_promotion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
@@ -117,11 +122,6 @@ impl Machine {
         }
     }
 
-    /// Checks whether clients may still be routed to the old primary, and the wait for its removal has not timed out.
-    fn still_routed(&self, gate: Gate) -> bool {
-        !self.withdrawn && gate.now.since_ms(self.stage_since) < WITHDRAW_MS
-    }
-
     /// Checks whether a server had applied its whole relay log at its last probe.
     pub(super) fn drained(&self, server: &ServerAddr) -> bool {
         let seen = self.members.get(server).and_then(|member| member.seen.as_ref());
@@ -181,61 +181,6 @@ impl Machine {
                 self.save_again_at.get_or_insert(gate.now);
             }
         }
-    }
-
-    /// Starts the next action that repoints a replica to the new primary, if one is needed and possible.
-    pub(super) fn move_replica(&mut self, addr: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
-        let Some(winner) = self.record.new_primary.clone() else {
-            return;
-        };
-        if self.members.get_mut(addr).is_none_or(|member| member.in_doubt(gate.now)) {
-            return;
-        }
-        let Some(member) = self.members.get(addr) else {
-            return;
-        };
-        let due = !member.follows && member.failures < FAILURES_MAX && !self.busy.contains_key(addr);
-        if !due {
-            return;
-        }
-        // Without a probe of the chosen server, this executor cannot determine which replicas can replicate from it.
-        if self.members.get(&winner).is_none_or(|winner| winner.seen.is_none()) {
-            return;
-        }
-        if !member.stopped {
-            self.act(gate, addr, Action::StopReceiver, ACTION_MS, effects);
-            return;
-        }
-        if member.open() {
-            if self.led_away() {
-                self.act(gate, addr, Action::Fence, ACTION_MS, effects);
-            }
-            return;
-        }
-        if self.lost_reason(addr).is_some() || self.stuck(member).is_some() || member.rests && !self.needs(addr) {
-            return;
-        }
-        let acks = self.acknowledges(addr);
-        let undrained = member.seen.as_ref().is_some_and(Observation::moves_undrained);
-        let waits = member.seen.as_ref().filter(|seen| source_side_on(seen)).map(source_side_off);
-        let reopen = member.fenced.then_some(Action::SetReadOnly);
-        let drain = if undrained { None } else { self.drain(addr, gate) };
-        let (action, budget_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
-            (Some(step), _) => step,
-            (None, Some(action)) => (action, ACTION_MS),
-            (None, None) => (Action::Repoint { source: winner, semi_sync: acks }, ACTION_MS.saturating_mul(2)),
-        };
-        self.act(gate, addr, action, budget_ms, effects);
-    }
-
-    /// Returns why a stopped replica cannot replicate from the new primary.
-    pub(super) fn lost_reason(&self, addr: &ServerAddr) -> Option<String> {
-        let winner = self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()?;
-        let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
-        let (seen, have) = (member.seen.as_ref()?, winner.total().union(promoted));
-        let blank =
-            (member.rests && seen.blank(promoted)).then(|| "it is under maintenance, and has no GTIDs".to_owned());
-        candidate::cannot_follow(seen, winner, &have).or(blank)
     }
 
     /// Handles the result of an action on the chosen server: advances, retries, or rejects the server and returns to
@@ -336,14 +281,12 @@ impl Machine {
         self.members.values_mut().for_each(Member::begin_anew);
     }
 
-    /// Routes writes to the new primary, and retries until that succeeds.
-    pub(super) fn advance_routing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        // After a takeover the machine reenters the routing stage, and routes again even if the record has a routing
-        // time.
-        let due = self.stage == Stage::Route || self.record.timings.routed.is_none();
-        if due && !self.routing && gate.now >= self.route_at {
-            self.routing = true;
-            effects.push(Effect::Route(self.record.new_primary.clone()));
+    /// Returns the promotion step that follows taking the promotion lock.
+    fn after_claim(&self) -> Winner {
+        match () {
+            () if self.keeps_semi_sync() && holds(Rule::SemiSyncFirst) => Winner::SemiSync,
+            () if holds(Rule::EpochFirst) => Winner::Epoch,
+            () => Winner::Unfence,
         }
     }
 }

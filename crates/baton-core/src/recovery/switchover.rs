@@ -9,12 +9,9 @@
 
 use super::{
     Phase,
-    force::{Force, HandOver},
-    forcing::HAND_OVER_SLICE_MS,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
+    forced::{Force, HAND_OVER_SLICE_MS, HandOver},
+    machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
     member::Member,
-    promoting::MARGIN_MS,
-    stage::{Stage, Winner},
 };
 use crate::{
     candidate::cannot_follow,
@@ -35,9 +32,6 @@ const BLOCK_MS: u64 = 1500;
 /// may need a second of that to process ACKs from replicas that reconnect.
 const BLOCK_LEAD_MS: u64 = 1500;
 const RETURN_LEAD_MS: u64 = 900;
-/// Time to wait for a failed requested candidate before choosing a server that lacks some of its transactions, in
-/// milliseconds.
-const RETURN_MS: u64 = 30_000;
 /// Time that stopping the receivers may take before the read-only old primary is also fenced directly, in milliseconds.
 const SPARE_MS: u64 = 500;
 
@@ -217,15 +211,6 @@ impl Machine {
         }
     }
 
-    /// Returns the promotion step that follows taking the promotion lock.
-    pub(super) fn after_claim(&self) -> Winner {
-        match () {
-            () if self.keeps_semi_sync() && holds(Rule::SemiSyncFirst) => Winner::SemiSync,
-            () if holds(Rule::EpochFirst) => Winner::Epoch,
-            () => Winner::Unfence,
-        }
-    }
-
     /// Checks whether the old primary of a switchover may still be writable. Clients stay routed to it until writes are
     /// blocked.
     pub(super) fn still_serves(&self) -> bool {
@@ -258,29 +243,6 @@ impl Machine {
             }
             Err(ActionError::Contact { .. }) => {}
         }
-    }
-
-    /// Returns the requested candidate as long as it is the only server that may be chosen.
-    ///
-    /// The restriction is lifted if the candidate fails after the point of no return. That happens immediately if
-    /// another replica has all its transactions, and otherwise after `RETURN_MS`, subject to the data loss policy.
-    pub(super) fn wanted(&self, gate: Gate) -> Option<&ServerAddr> {
-        let wanted = self.record.candidate.as_ref()?;
-        let forward = || if self.record.cause.hands_over() { self.has_begun() } else { !self.untouched() };
-        let away = || gate.now.since_ms(self.stage_since) >= RETURN_MS;
-        // Rejections are not persisted, so after a takeover an unresponsive candidate also counts as failed.
-        let silent = |member: &Member| !member.stopped && member.error.is_some();
-        let failed = self.rejected.contains_key(wanted) || self.members.get(wanted).is_some_and(silent);
-        let replaced = failed && forward() && (away() || self.has_equal());
-        let left = self.record.left().any(|left| left == wanted);
-        (!replaced && !left).then_some(wanted)
-    }
-
-    /// Checks whether a stopped replica that was not rejected has every transaction of the chosen server.
-    fn has_equal(&self) -> bool {
-        let Some(set) = &self.record.promoted_set else { return false };
-        let fit = self.members.iter().filter(|(addr, member)| member.stopped && !self.rejected.contains_key(*addr));
-        fit.filter_map(|(_, member)| member.seen.as_ref()).any(|seen| seen.total().contains(set))
     }
 
     /// Records that probes show the primary to be dead during a switchover, or while it is being made writable again.

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     machine::{Effect, Gate, Machine},
-    member::Member,
-    promoting::FAILURES_MAX,
+    member::{FAILURES_MAX, Member},
 };
 use crate::{
     id::ServerAddr,

@@ -6,9 +6,9 @@
 
 use super::{
     Phase, Recovery, StepRecord,
-    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
-    promoting::{FAILURES_MAX, source_side_off},
-    stage::Stage,
+    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
+    member::FAILURES_MAX,
+    promote::source_side_off,
 };
 use crate::{
     durability::source_side_on,
@@ -62,32 +62,6 @@ impl Machine {
     pub(super) fn enter_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
         self.enter(Stage::Restore(phase), self.record.phase, gate);
         self.advance_restoring(phase, gate, effects);
-    }
-
-    /// Routes clients back to the old primary as soon as it is writable, because a hung replica can delay the rest of
-    /// the rollback for seconds.
-    fn lead_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let opened = || self.reopen.as_ref().and_then(|reopen| reopen.seen.as_ref());
-        let lives = self.old_lives.as_ref().filter(|old| self.is_whole(old));
-        let open = lives.or_else(opened).is_some_and(|seen| seen.settings.writable());
-        if open && self.objection.is_none() && !self.led_back && !self.routing && gate.now >= self.route_at {
-            self.routing = true;
-            effects.push(Effect::Route(Some(self.record.old_primary.clone())));
-        }
-    }
-
-    /// Checks whether a routing result for `to` belongs to the rollback.
-    pub(super) fn leads_back(&self, to: &ServerAddr) -> bool {
-        matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
-    }
-
-    /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
-    /// reason for the abort.
-    pub(super) fn on_led_back(&mut self, gate: Gate, done: bool) {
-        (self.routing, self.led_back) = (false, done);
-        if !done {
-            self.route_at = gate.now.plus_ms(RETRY_MS);
-        }
     }
 
     /// Starts the next restoring action on each idle replica whose receivers this recovery may have stopped.

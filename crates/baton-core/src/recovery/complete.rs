@@ -3,9 +3,8 @@
 
 use super::{
     Phase,
-    machine::{ACTION_MS, Effect, Gate, Machine},
+    machine::{ACTION_MS, Effect, Gate, Machine, Stage},
     member::Member,
-    stage::Stage,
 };
 use crate::{id::ServerAddr, observation::Observation, step::Action};
 

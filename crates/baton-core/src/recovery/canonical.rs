@@ -7,11 +7,10 @@
 
 use super::{
     Recovery, Timings,
-    machine::Machine,
-    member::Member,
-    promoting::FAILURES_MAX,
-    shortage::Shortage,
-    stage::{Stage, Winner},
+    machine::{Machine, Stage},
+    member::{FAILURES_MAX, Member},
+    promote::Winner,
+    select::Shortage,
 };
 use crate::{gtid::GtidSet, observation::Observation, step::Action, time::Mono};
 

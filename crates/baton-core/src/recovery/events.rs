@@ -1,0 +1,137 @@
+//! Handlers for the results of actions, and for periodic probes of replicas.
+
+use super::{
+    Outcome, StepRecord,
+    machine::{Gate, Machine, Stage},
+    member::{Member, only_from, receivers_stopped},
+};
+use crate::{
+    id::ServerAddr,
+    observation::Observation,
+    snapshot::forgot::Forgot,
+    step::{Action, ActionError},
+    time::Mono,
+};
+
+impl Machine {
+    /// Handles a periodic probe of a replica.
+    ///
+    /// A user or a server restart may have started a receiver that this recovery stopped. The replica can then send
+    /// ACKs to the old primary again, and its known GTID set is incomplete, so it must be stopped again.
+    pub(super) fn looked(&mut self, gate: Gate, server: &ServerAddr, seen: &Observation) {
+        if *server == self.record.old_primary {
+            self.old_displaced();
+            return;
+        }
+        let winner = self.record.new_primary.clone();
+        if self.stage == Stage::Reopen {
+            self.object(server, seen);
+        }
+        if seen.channels.iter().any(|channel| self.catches_up(server, channel)) {
+            return;
+        }
+        let stage = self.stage;
+        let Some(member) = self.members.get_mut(server) else { return };
+        member.settle(seen, winner.as_ref());
+        let newer = member.seen.as_ref().is_none_or(|known| seen.began() > known.at);
+        if newer && member.follows && stage == Stage::Promote && receivers_stopped(seen) {
+            // The replica restarted with its receiver stopped. Repoint it again: nothing else will, and the new primary
+            // may be waiting for its ACK.
+            (member.follows, member.stopped, member.failures) = (false, true, 0);
+            member.seen = Some(seen.clone());
+        }
+        let chosen = winner.is_some() && matches!(stage, Stage::Fence | Stage::Promote);
+        let left = member.stopped && !member.follows || member.ahead && chosen;
+        if newer && left && !only_from(seen, winner.as_ref()) {
+            member.begin_anew();
+            if !self.fenced() {
+                self.fence_again(gate);
+            }
+        }
+    }
+
+    pub(super) fn on_acted(&mut self, gate: Gate, server: &ServerAddr, result: Result<Box<Observation>, ActionError>) {
+        let Some((action, started)) = self.busy.remove(server) else {
+            return;
+        };
+        let result = match result {
+            Ok(seen) if *server == self.record.old_primary && !self.record.is_old(&seen) => {
+                let reason = "another server has its address by now".to_owned();
+                Err(ActionError::Precondition { server: server.clone(), reason })
+            }
+            result => result,
+        };
+        let outcome = match &result {
+            Ok(_) => Outcome::Done,
+            Err(error) => Outcome::Failed(error.to_string()),
+        };
+        let step = StepRecord {
+            step: action.name().to_owned(),
+            server: server.clone(),
+            started_ms: started.since_ms(self.first_sign),
+            took_ms: gate.now.since_ms(started),
+            outcome,
+        };
+        self.record.note_attempt(step, result.as_ref().err());
+        if *server == self.record.old_primary {
+            self.old_acted(gate, &action, result);
+            return;
+        }
+        self.member_acted(gate, server, (&action, started), result);
+    }
+
+    fn member_acted(
+        &mut self,
+        gate: Gate,
+        server: &ServerAddr,
+        (action, began): (&Action, Mono),
+        result: Result<Box<Observation>, ActionError>,
+    ) {
+        let winner = self.record.new_primary.clone();
+        let Some(member) = self.members.get_mut(server) else {
+            return;
+        };
+        match &result {
+            Ok(seen) => {
+                let before = member.seen.as_ref().map_or(0, |seen| seen.executed.count());
+                if seen.executed.count() != before {
+                    self.progress_at = gate.now;
+                }
+                let returned = member.error.is_some();
+                let displaced = displaced(member, seen, self.record.server_uuids.get(server));
+                member.forgot = Forgot::fold(member.forgot.take(), member.seen.as_ref(), seen, returned).or(displaced);
+                member.seen = Some((**seen).clone());
+                member.error = None;
+                member.failures = 0;
+                member.gone = false;
+                member.done(action, seen, winner.as_ref());
+            }
+            Err(error) => {
+                member.gone = error.found_no_process();
+                member.error = Some(error.to_string());
+                member.may_stay = false;
+                member.failures = member.failures.saturating_add(1);
+            }
+        }
+        if let Some(reopen) = self.reopen.as_mut().filter(|_| result.is_ok()) {
+            reopen.done.insert((server.clone(), action.name()));
+        }
+        self.note_claim(server, action, began, result.as_ref().err());
+        if result.is_ok() {
+            self.note_ahead(server, action);
+        }
+        self.moved_after_all(server, action, result.is_ok());
+        if self.stage == Stage::Promote && winner.as_ref() == Some(server) {
+            self.winner_acted(gate, action, result.err().as_ref());
+        }
+    }
+}
+
+/// Returns a data loss marker if a replica's UUID differs from the recorded one and this process never probed the
+/// recorded server. The replica was replaced or lost its data, so it may lack commits that were acknowledged from that
+/// address.
+fn displaced(member: &Member, seen: &Observation, known: Option<&String>) -> Option<Forgot> {
+    let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
+    let displaced = !member.stopped && other(seen) && member.seen.as_ref().is_none_or(other);
+    displaced.then(|| Forgot { since: seen.at, acked: true, owed: None, was: known.cloned() })
+}

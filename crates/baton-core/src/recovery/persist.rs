@@ -1,0 +1,82 @@
+//! Writes of the record, and the facts in a persisted record that other executors act on.
+
+use super::{
+    Phase, Recovery,
+    machine::{Effect, Gate, Machine, RETRY_MS, Stage},
+};
+use crate::{
+    id::ServerAddr,
+    rules::{Rule, holds},
+};
+
+/// Time for which the final write of the record is retried, in milliseconds.
+const CLOSE_MS: u64 = 10_000;
+
+/// Facts that an executor relies on when it resumes a recovery from its record.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Stored {
+    /// New primary named in the record.
+    pub choice: Option<ServerAddr>,
+    /// Whether the record states that the old primary is fenced or dead. An executor that cannot reach it then assumes
+    /// that it accepts no writes.
+    pub closed: bool,
+}
+
+impl Recovery {
+    /// Returns the facts that other executors will rely on once this record is persisted.
+    #[must_use]
+    pub fn stored(&self) -> Stored {
+        let closed = self.old_primary_dead || self.timings.fenced.is_some();
+        Stored { choice: self.new_primary.clone(), closed }
+    }
+}
+
+impl Machine {
+    pub(super) fn begin(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        self.closed_stored = self.record.stored().closed;
+        effects.push(Effect::Begin);
+        if !holds(Rule::IntentFirst) {
+            self.enter_fencing(gate, effects);
+        }
+    }
+
+    pub(super) fn on_begun(&mut self, gate: Gate, result: Result<(), String>, effects: &mut Vec<Effect>) {
+        match result {
+            Ok(()) => {
+                self.record.timings.recorded = Some(self.elapsed(gate));
+                self.start_job(effects);
+                if self.leaves_at_once() {
+                    self.enter(Stage::Leave, Phase::Pending, gate);
+                } else {
+                    self.enter_first(gate, effects);
+                }
+            }
+            // No server was changed, so there is nothing to restore.
+            Err(reason) => {
+                self.record.message = reason;
+                self.stage = Stage::Done;
+                effects.push(Effect::Finish);
+            }
+        }
+    }
+
+    /// Refuses the recovery after a hook's veto. No server has been changed.
+    pub(super) fn on_vetoed(&mut self, gate: Gate, reason: String, effects: &mut Vec<Effect>) {
+        self.record.message = reason;
+        self.enter(Stage::Done, Phase::Refused, gate);
+        effects.extend([Effect::Save, Effect::Finish]);
+    }
+
+    pub(super) fn on_saved(&mut self, gate: Gate, stored: Stored, done: bool) {
+        // Retry the final write too: a record that stays unfinished would be resumed by the next executor that reads
+        // it.
+        let closing = self.stage == Stage::Done && gate.now.since_ms(self.stage_since) < CLOSE_MS;
+        // A failed write may or may not have been applied, so either version of the record may be the persisted one.
+        self.closed_stored = stored.closed || self.closed_stored && !done;
+        if done {
+            self.saved_choice = stored.choice;
+        } else if self.stage != Stage::Done || closing {
+            self.save_again_at = Some(gate.now.plus_ms(RETRY_MS));
+        }
+    }
+}
