@@ -25,16 +25,16 @@ impl Machine {
     /// If clients may have written to a chosen server, the recovery is marked as blocked instead. It waits for that
     /// server, which may then be chosen again.
     pub(super) fn give_up(&mut self, phase: Phase, reason: String, gate: Gate, effects: &mut Vec<Effect>) {
-        let fences = self.busy.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
+        let fences = self.in_flight.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
         if fences && self.force.is_none() {
             // Wait for the fence in flight. Its result determines whether the old primary must be made writable again.
             return;
         }
         if !self.untouched() && holds(Rule::OpenedStays) {
             let members = &self.members;
-            self.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.stopped));
+            self.selection.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.link.stopped));
             self.mark_blocked(&format!("{reason}; a server that was chosen before may have been written to"), effects);
-            if gate.now >= self.retry_at {
+            if gate.now >= self.clock.retry_at {
                 // Stop any replica that responds again, so that it can be chosen.
                 self.stop_receivers(gate, effects);
             }
@@ -46,7 +46,7 @@ impl Machine {
             member.failures = 0;
             // Repoint back the replicas that were moved to a chosen server, as long as that server cannot have written
             // anything.
-            member.held |= (member.follows || member.may_stay || member.moved) && !begun;
+            member.changes.held |= (member.link.follows || member.may_be_exempt() || member.changes.moved) && !begun;
         }
         if self.old_must_be_reopened() {
             self.enter_reopening(phase, gate, effects);
@@ -66,13 +66,13 @@ impl Machine {
 
     /// Starts the next restoring action on each idle replica whose receivers this recovery may have stopped.
     pub(super) fn start_held(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let held = self.members.iter().filter(|(_, member)| member.held && member.failures < FAILURES_MAX);
+        let held = self.members.iter().filter(|(_, member)| member.changes.held && member.failures < FAILURES_MAX);
         let held: Vec<_> = held.map(|(addr, _)| addr.clone()).collect();
         for addr in &held {
             let way = if self.record.cause.reopens() { self.next_start(addr) } else { Some(self.way_back(addr)) };
             match way {
                 Some((action, budget_ms)) => self.act(gate, addr, action, budget_ms, effects),
-                None => self.members.get_mut(addr).into_iter().for_each(|member| member.held = false),
+                None => self.members.get_mut(addr).into_iter().for_each(|member| member.changes.held = false),
             }
         }
     }
@@ -106,7 +106,7 @@ impl Machine {
         if !back {
             return (Action::StartReceiver, ACTION_MS);
         }
-        if !member.is_some_and(|member| member.stopped) {
+        if !member.is_some_and(|member| member.link.stopped) {
             return (Action::StopReceiver, ACTION_MS);
         }
         let acks = self.record.wait_count > 0 && self.durability.ackers.contains(addr);
@@ -121,9 +121,10 @@ impl Machine {
     /// repointed right away because the old primary responds.
     fn is_astray(&self, seen: &Observation) -> bool {
         let [channel] = &seen.channels[..] else { return false };
-        let back = self.old_lives.is_some() || self.reopen.as_ref().is_some_and(|reopen| reopen.seen.is_some());
+        let back =
+            self.old.writable.is_some() || self.reopen.attempt.as_ref().is_some_and(|reopen| reopen.seen.is_some());
         let keeps = channel.auto_position && (channel.drained(&seen.executed) || seen.moves_undrained());
-        let left = |it: &ServerAddr| *it != self.record.old_primary && self.left.contains(it);
+        let left = |it: &ServerAddr| *it != self.record.old_primary && self.former_addrs.contains(it);
         back && keeps && channel.receiver != Receiver::Running && channel.source.as_ref().is_some_and(left)
     }
 
@@ -131,7 +132,8 @@ impl Machine {
     fn said_epoch(&self, addr: &ServerAddr) -> bool {
         let may = [Action::WRITE_EPOCH, Recovery::LEFT];
         let said = |step: &StepRecord| step.server == *addr && may.contains(&&*step.step);
-        self.record.steps.iter().any(said) || self.members.get(addr).is_some_and(|it| it.reigned || it.opened)
+        self.record.steps.iter().any(said)
+            || self.members.get(addr).is_some_and(|it| it.epoch_sent() || it.changes.opened)
     }
 
     /// Checks whether a server's applier is stopped because its promotion stopped it.
@@ -148,7 +150,7 @@ impl Machine {
     /// - It was repointed temporarily, to catch up.
     /// - A repoint that was in flight when the recovery was aborted has completed.
     pub(super) fn moved_after_all(&mut self, addr: &ServerAddr, action: &Action, done: bool) {
-        let from = self.catch_up.as_ref().map(|catch_up| &catch_up.from);
+        let from = self.promotion.catch_up.as_ref().map(|catch_up| &catch_up.from);
         let late = matches!(self.stage, Stage::Reopen | Stage::Restore(_)) && !self.has_begun();
         let back = done
             && match action {
@@ -159,7 +161,7 @@ impl Machine {
             };
         if let Some(member) = self.members.get_mut(addr).filter(|_| back) {
             // After a repoint that completes during the rollback, the receiver is running again.
-            (member.held, member.stopped) = (true, member.stopped && !late);
+            (member.changes.held, member.link.stopped) = (true, member.link.stopped && !late);
         }
     }
 
@@ -167,9 +169,9 @@ impl Machine {
     fn strays(&self, seen: &Observation) -> GtidSet {
         let total = seen.total();
         let old_uuid = self.record.old_primary_uuid.as_deref().unwrap_or_default();
-        let old = self.old_lives.as_ref().or(self.old.as_ref());
+        let old = self.old.writable.as_ref().or(self.old.before_failure.as_ref());
         // An old primary that is writable again may have lost transactions, so use only its current set.
-        let lost = self.old_lives.is_some();
+        let lost = self.old.writable.is_some();
         let recorded = self.record.old_primary_set.as_ref().filter(|_| !lost);
         let closed = self.force.as_ref().and_then(|force| force.after.as_ref()).filter(|_| !lost);
         let own = total.subtract(&total.of_source(old_uuid));
@@ -183,16 +185,16 @@ impl Machine {
         let held = self
             .members
             .iter()
-            .filter(|(_, member)| member.held && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores));
+            .filter(|(_, member)| member.changes.held && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores));
         let done = held.count() == 0;
-        if gate.now >= self.retry_at && holds(Rule::GiveUpRestores) {
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
+        if gate.now >= self.clock.retry_at && holds(Rule::GiveUpRestores) {
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
             self.start_held(gate, effects);
         }
-        if !done || self.members.keys().any(|addr| self.busy.contains_key(addr)) {
+        if !done || self.members.keys().any(|addr| self.in_flight.contains_key(addr)) {
             return;
         }
-        let left = self.members.iter().filter(|(_, member)| member.held);
+        let left = self.members.iter().filter(|(_, member)| member.changes.held);
         let left: Vec<_> = left.map(|(addr, _)| addr.to_string()).collect();
         if !left.is_empty() {
             let servers = left.join(", ");

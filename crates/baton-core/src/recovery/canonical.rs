@@ -10,7 +10,7 @@ use super::{
     machine::{Machine, Stage},
     member::{FAILURES_MAX, Member},
     promote::Winner,
-    select::Shortage,
+    select::Selection,
 };
 use crate::{gtid::GtidSet, observation::Observation, step::Action, time::Mono};
 
@@ -51,45 +51,51 @@ impl Machine {
     /// Drops the state that cannot affect future behavior. `now` is the current time.
     pub fn forget(&mut self, now: Mono) {
         self.record.forget();
-        self.first_sign = now;
-        self.stage_since = within(self.stage_since, now, ages_of(self.stage));
-        self.progress_at = within(self.progress_at, now, &[STUCK_MS]);
+        self.clock.first_sign = now;
+        self.clock.stage_since = within(self.clock.stage_since, now, ages_of(self.stage));
+        self.clock.progress_at = within(self.clock.progress_at, now, &[STUCK_MS]);
         // All past deadlines are equivalent.
-        self.retry_at = self.retry_at.max(now);
-        self.route_at = self.route_at.max(now);
-        self.save_again_at = self.save_again_at.map(|at| at.max(now));
-        for (action, started) in self.busy.values_mut() {
+        self.clock.retry_at = self.clock.retry_at.max(now);
+        self.routing.retry_at = self.routing.retry_at.max(now);
+        self.persisted.retry_at = self.persisted.retry_at.map(|at| at.max(now));
+        for (action, started) in self.in_flight.values_mut() {
             *started = now;
             if let Action::WaitApplied { set, .. } = action {
                 *set = GtidSet::default();
             }
         }
-        self.rejected.values_mut().for_each(String::clear);
+        self.selection.rejected.values_mut().for_each(String::clear);
         self.members.values_mut().for_each(|member| member.forget(now));
         if matches!(self.stage, Stage::Route | Stage::Complete | Stage::Done) {
             // Candidate selection is over, so its state no longer matters.
-            (self.old, self.old_lives, self.saved_choice) = (None, None, None);
-            (self.winner, self.catch_up, self.shortage) = (Winner::Drain, None, Shortage::default());
-            self.rejected.clear();
+            (self.old.before_failure, self.old.writable, self.persisted.choice) = (None, None, None);
+            (self.promotion.step, self.promotion.catch_up, self.old.read_only) = (Winner::Drain, None, None);
+            self.selection = Selection::default();
         }
         if self.stage == Stage::Done {
             self.members.clear();
         }
-        let looks = self.old.iter_mut().chain(&mut self.old_lives).chain(&mut self.shortage.old);
+        let looks = self.old.before_failure.iter_mut().chain(&mut self.old.writable).chain(&mut self.old.read_only);
         looks.for_each(|seen| seen.forget(now));
         // An expired delay before the next selection is equivalent to none.
-        self.shortage.tried = self.shortage.tried.filter(|(_, until)| *until > now);
+        self.selection.retry = self.selection.retry.filter(|(_, until)| *until > now);
     }
 
     fn times(&mut self) -> Vec<&mut Mono> {
-        let mut times = vec![&mut self.first_sign, &mut self.stage_since, &mut self.progress_at, &mut self.retry_at];
-        times.push(&mut self.route_at);
-        times.extend(&mut self.save_again_at);
-        times.extend(self.busy.values_mut().map(|(_, started)| started));
+        let mut times = vec![
+            &mut self.clock.first_sign,
+            &mut self.clock.stage_since,
+            &mut self.clock.progress_at,
+            &mut self.clock.retry_at,
+        ];
+        times.push(&mut self.routing.retry_at);
+        times.extend(&mut self.persisted.retry_at);
+        times.extend(self.in_flight.values_mut().map(|(_, started)| started));
         let looks = self.members.values_mut().filter_map(|member| member.seen.as_mut());
-        let looks = looks.chain(&mut self.old).chain(&mut self.old_lives).chain(&mut self.shortage.old);
+        let looks =
+            looks.chain(&mut self.old.before_failure).chain(&mut self.old.writable).chain(&mut self.old.read_only);
         times.extend(looks.map(|seen| &mut seen.at));
-        times.extend(self.shortage.tried.iter_mut().map(|(_, until)| until));
+        times.extend(self.selection.retry.iter_mut().map(|(_, until)| until));
         times
     }
 }
@@ -97,7 +103,7 @@ impl Machine {
 impl Member {
     fn forget(&mut self, now: Mono) {
         self.failures = self.failures.min(FAILURES_MAX);
-        self.error.iter_mut().for_each(String::clear);
+        self.error.iter_mut().for_each(|error| error.message.clear());
         self.seen.iter_mut().for_each(|seen| seen.forget(now));
     }
 }

@@ -21,25 +21,29 @@ impl Machine {
     /// Returns true if the chosen server has every transaction. Otherwise starts the next catch-up action and returns
     /// false.
     pub(super) fn caught_up(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
-        let Some((CatchUp { from, patience_ms }, winner)) = self.catch_up.clone().zip(self.record.new_primary.clone())
+        let Some((CatchUp { from, patience_ms }, winner)) =
+            self.promotion.catch_up.clone().zip(self.record.new_primary.clone())
         else {
             return true;
         };
         if self.has_caught_up(&winner) {
-            self.catch_up = None;
+            self.promotion.catch_up = None;
             self.record.message = String::new();
             return true;
         }
-        if patience_ms.is_some_and(|patience_ms| gate.now.since_ms(self.stage_since) >= patience_ms) {
+        if patience_ms.is_some_and(|patience_ms| gate.now.since_ms(self.clock.stage_since) >= patience_ms) {
             self.reject_winner(gate, &format!("it took too long to get from {from} what it lacks"));
             return false;
         }
         if self.members.get(&from).is_some_and(|member| member.failures >= FAILURES_MAX) {
             // The catch-up source keeps failing. Fence again and choose among the replicas that respond now, which also
             // reassesses the data loss.
-            self.catch_up = None;
+            self.promotion.catch_up = None;
             self.back_to_fence(gate);
-            self.members.values_mut().for_each(|member| (member.stopped, member.ahead) = (false, false));
+            for member in self.members.values_mut() {
+                member.link.stopped = false;
+                member.link.exemption.revoke();
+            }
             return false;
         }
         if self.record.message.is_empty() {
@@ -49,8 +53,8 @@ impl Machine {
         // Both servers must apply their relay logs first. The source can serve only what it has applied, and repointing
         // the chosen server discards its relay log.
         for server in [&from, &winner] {
-            if !self.busy.contains_key(server)
-                && gate.now >= self.retry_at
+            if !self.in_flight.contains_key(server)
+                && gate.now >= self.clock.retry_at
                 && !self.takes_from(&winner, &from)
                 && let Some((action, budget_ms)) = self.drain(server, gate)
             {
@@ -58,7 +62,7 @@ impl Machine {
             }
         }
         let drained = self.drained(&from) && self.drained(&winner);
-        if self.busy.contains_key(&winner) || gate.now < self.retry_at {
+        if self.in_flight.contains_key(&winner) || gate.now < self.clock.retry_at {
             return false;
         }
         // A previous executor may have enabled the source side of semi-sync, which would block the applier (M10).
@@ -82,7 +86,7 @@ impl Machine {
 
     /// Checks whether `channel` on `server` is the temporary catch-up channel that this recovery set up.
     pub(super) fn catches_up(&self, server: &ServerAddr, channel: &Channel) -> bool {
-        let from = self.catch_up.as_ref().map(|catch_up| &catch_up.from);
+        let from = self.promotion.catch_up.as_ref().map(|catch_up| &catch_up.from);
         self.stage == Stage::Promote
             && self.record.phase == Phase::Promoting
             && self.record.new_primary.as_ref() == Some(server)

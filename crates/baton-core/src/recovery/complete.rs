@@ -36,7 +36,10 @@ impl Machine {
     fn detach_lost(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let due = |addr: &ServerAddr, member: &Member| {
             let done = member.seen.as_ref().is_some_and(Observation::done_with_source);
-            member.stopped && done && self.record.new_primary.as_ref() != Some(addr) && self.lost_reason(addr).is_some()
+            member.link.stopped
+                && done
+                && self.record.new_primary.as_ref() != Some(addr)
+                && self.lost_reason(addr).is_some()
         };
         let lost = self.members.iter().filter(|(addr, member)| due(addr, member));
         for addr in lost.map(|(addr, _)| addr.clone()).collect::<Vec<_>>() {
@@ -51,12 +54,12 @@ impl Machine {
         for addr in &others {
             self.move_replica(addr, gate, effects);
         }
-        let busy = self.busy.keys().any(|addr| *addr != self.record.old_primary);
+        let busy = self.in_flight.keys().any(|addr| *addr != self.record.old_primary);
         let in_doubt = self.members.values_mut().any(|member| member.in_doubt(gate.now));
-        if (busy || in_doubt) && gate.now.since_ms(self.stage_since) < COMPLETE_MS {
+        if (busy || in_doubt) && gate.now.since_ms(self.clock.stage_since) < COMPLETE_MS {
             return;
         }
-        let follows = |addr: &ServerAddr| self.members.get(addr).is_some_and(|member| member.follows);
+        let follows = |addr: &ServerAddr| self.members.get(addr).is_some_and(|member| member.link.follows);
         let left: Vec<_> = others.into_iter().filter(|addr| !follows(addr)).collect();
         let (lost, pending): (_, Vec<_>) = left.into_iter().partition(|addr| self.lost_reason(addr).is_some());
         self.record.lost_replicas = lost;

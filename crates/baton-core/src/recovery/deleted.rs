@@ -11,10 +11,11 @@ impl Machine {
     /// ACKs.
     #[must_use]
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
-        let replaced = self.members.values().any(|member| member.opened) || self.has_begun();
+        let replaced = self.members.values().any(|member| member.changes.opened) || self.has_begun();
         // When a read-only primary is made writable again, `held` marks receivers to start that this recovery did not
         // stop.
-        let held = self.members.iter().filter(|(_, member)| member.held && !replaced && !self.record.cause.reopens());
+        let held =
+            self.members.iter().filter(|(_, member)| member.changes.held && !replaced && !self.record.cause.reopens());
         held.map(|(addr, _)| addr.clone()).collect()
     }
 
@@ -26,7 +27,8 @@ impl Machine {
     /// the user and is never recreated.
     #[must_use]
     pub fn left_halfway(&self) -> bool {
-        let led = self.members.values().any(|member| member.moved || member.opened || member.reigned);
+        let led =
+            self.members.values().any(|member| member.changes.moved || member.changes.opened || member.epoch_sent());
         // A previous executor may have made the chosen server writable, even if it is read-only now.
         let begun = led || self.has_begun();
         let cause = &self.record.cause;
@@ -62,14 +64,14 @@ mod tests {
         machine.step(gate, Event::Begun(Ok(())));
         assert_eq!(machine.left_stopped(), [addr("r1"), addr("r2")]);
         assert!(!machine.left_halfway());
-        machine.members.get_mut(&addr("r1")).unwrap().opened = true;
+        machine.members.get_mut(&addr("r1")).unwrap().changes.opened = true;
         assert!(machine.left_stopped().is_empty() && machine.left_halfway());
         let mut record = machine.record().clone();
         (record.phase, record.new_primary) = (Phase::Fencing, Some(addr("r1")));
         let mut next = Machine::resume(record, &snapshot, &policy(), "b", (snapshot.at, 0));
         for last in [0, 1] {
             let chosen = next.members.get_mut(&addr("r1")).unwrap();
-            (chosen.stopped, chosen.opened) = (true, false);
+            (chosen.link.stopped, chosen.changes.opened) = (true, false);
             let seen = chosen.seen.as_mut().unwrap();
             seen.executed = seen.executed.union(&transactions(2, last));
             assert_eq!(next.left_halfway(), last > 0, "{last} transactions of its own");

@@ -3,7 +3,7 @@
 use super::{
     Outcome, StepRecord,
     machine::{Gate, Machine, Stage},
-    member::{Member, only_from, receivers_stopped},
+    member::{LastError, Member, only_from, receivers_stopped},
 };
 use crate::{
     id::ServerAddr,
@@ -34,14 +34,14 @@ impl Machine {
         let Some(member) = self.members.get_mut(server) else { return };
         member.settle(seen, winner.as_ref());
         let newer = member.seen.as_ref().is_none_or(|known| seen.began() > known.at);
-        if newer && member.follows && stage == Stage::Promote && receivers_stopped(seen) {
+        if newer && member.link.follows && stage == Stage::Promote && receivers_stopped(seen) {
             // The replica restarted with its receiver stopped. Repoint it again: nothing else will, and the new primary
             // may be waiting for its ACK.
-            (member.follows, member.stopped, member.failures) = (false, true, 0);
+            (member.link.follows, member.link.stopped, member.failures) = (false, true, 0);
             member.seen = Some(seen.clone());
         }
         let chosen = winner.is_some() && matches!(stage, Stage::Fence | Stage::Promote);
-        let left = member.stopped && !member.follows || member.ahead && chosen;
+        let left = member.link.stopped && !member.link.follows || member.is_exempt() && chosen;
         if newer && left && !only_from(seen, winner.as_ref()) {
             member.begin_anew();
             if !self.fenced() {
@@ -51,7 +51,7 @@ impl Machine {
     }
 
     pub(super) fn on_acted(&mut self, gate: Gate, server: &ServerAddr, result: Result<Box<Observation>, ActionError>) {
-        let Some((action, started)) = self.busy.remove(server) else {
+        let Some((action, started)) = self.in_flight.remove(server) else {
             return;
         };
         let result = match result {
@@ -68,7 +68,7 @@ impl Machine {
         let step = StepRecord {
             step: action.name().to_owned(),
             server: server.clone(),
-            started_ms: started.since_ms(self.first_sign),
+            started_ms: started.since_ms(self.clock.first_sign),
             took_ms: gate.now.since_ms(started),
             outcome,
         };
@@ -95,7 +95,7 @@ impl Machine {
             Ok(seen) => {
                 let before = member.seen.as_ref().map_or(0, |seen| seen.executed.count());
                 if seen.executed.count() != before {
-                    self.progress_at = gate.now;
+                    self.clock.progress_at = gate.now;
                 }
                 let returned = member.error.is_some();
                 let displaced = displaced(member, seen, self.record.server_uuids.get(server));
@@ -103,17 +103,16 @@ impl Machine {
                 member.seen = Some((**seen).clone());
                 member.error = None;
                 member.failures = 0;
-                member.gone = false;
+
                 member.done(action, seen, winner.as_ref());
             }
             Err(error) => {
-                member.gone = error.found_no_process();
-                member.error = Some(error.to_string());
-                member.may_stay = false;
+                member.error = Some(LastError { message: error.to_string(), server_down: error.found_no_process() });
+                member.link.exemption.abandon_check();
                 member.failures = member.failures.saturating_add(1);
             }
         }
-        if let Some(reopen) = self.reopen.as_mut().filter(|_| result.is_ok()) {
+        if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| result.is_ok()) {
             reopen.done.insert((server.clone(), action.name()));
         }
         self.note_claim(server, action, began, result.as_ref().err());
@@ -132,6 +131,6 @@ impl Machine {
 /// address.
 fn displaced(member: &Member, seen: &Observation, known: Option<&String>) -> Option<Forgot> {
     let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
-    let displaced = !member.stopped && other(seen) && member.seen.as_ref().is_none_or(other);
+    let displaced = !member.link.stopped && other(seen) && member.seen.as_ref().is_none_or(other);
     displaced.then(|| Forgot { since: seen.at, acked: true, owed: None, was: known.cloned() })
 }

@@ -33,11 +33,11 @@ const GRACE_ASYNC_MS: u64 = 1000;
 impl Machine {
     pub(super) fn enter_fencing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         self.enter(Stage::Fence, Phase::Fencing, gate);
-        self.winner = Winner::Drain;
+        self.promotion.step = Winner::Drain;
         self.members.values_mut().for_each(Member::begin_again);
         // Always stop a server that was chosen earlier and replaced, to find out which transactions it wrote itself.
         for before in self.record.left() {
-            self.members.get_mut(before).into_iter().for_each(|member| member.may_stay = false);
+            self.members.get_mut(before).into_iter().for_each(|member| member.link.exemption.abandon_check());
         }
         if !self.record.cause.hands_over() {
             self.withdraw(gate, effects);
@@ -50,22 +50,22 @@ impl Machine {
     /// Returns to the fencing stage, which stops running receivers and repeats candidate selection.
     pub(super) fn back_to_fence(&mut self, gate: Gate) {
         self.enter(Stage::Fence, Phase::Fencing, gate);
-        self.winner = Winner::Drain;
+        self.promotion.step = Winner::Drain;
     }
 
     /// Returns from promotion to the fencing stage, unless the chosen server may already have been made writable.
     pub(super) fn fence_again(&mut self, gate: Gate) {
         let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get(addr));
-        if self.stage == Stage::Promote && !chosen.is_some_and(|member| member.opened) {
+        if self.stage == Stage::Promote && !chosen.is_some_and(|member| member.changes.opened) {
             self.back_to_fence(gate);
         }
     }
 
     pub(super) fn stop_receivers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if !holds(Rule::Connecting) {
-            self.members.values_mut().for_each(|member| member.stopped |= connects(member));
+            self.members.values_mut().for_each(|member| member.link.stopped |= connects(member));
         }
-        let may_fence = |addr: &ServerAddr| self.rejected.contains_key(addr) && self.led_away();
+        let may_fence = |addr: &ServerAddr| self.selection.rejected.contains_key(addr) && self.led_away();
         let due = |(addr, member): (&ServerAddr, &Member)| match member.left_old() {
             false => Some((addr.clone(), self.leave_old(addr, member, gate))),
             true => (may_fence(addr) && member.open()).then(|| (addr.clone(), (Action::Fence, ACTION_MS))),
@@ -74,13 +74,13 @@ impl Machine {
         for (addr, (action, budget_ms)) in due {
             self.act(gate, &addr, action, budget_ms, effects);
         }
-        self.retry_at = gate.now.plus_ms(RETRY_MS);
+        self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
     }
 
     /// Retries stopping the receivers once the retry delay has passed. The delay avoids a busy loop against a server
     /// that fails immediately.
     pub(super) fn stop_again(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if gate.now >= self.retry_at {
+        if gate.now >= self.clock.retry_at {
             self.stop_receivers(gate, effects);
         }
     }
@@ -101,7 +101,7 @@ impl Machine {
         }
         let seen = stopped().filter_map(|(_, member)| member.seen.as_ref());
         let all = seen.fold(GtidSet::default(), |all, seen| all.union(&seen.total()));
-        let old = [self.record.old_primary_set.as_ref(), self.old.as_ref().map(|old| &old.executed)];
+        let old = [self.record.old_primary_set.as_ref(), self.old.before_failure.as_ref().map(|old| &old.executed)];
         let nobody = all.is_empty() && old.into_iter().flatten().all(GtidSet::is_empty);
         let vouches = |member: &Member| nobody || member.forgot.as_ref().is_none_or(|forgot| forgot.made_good(&all));
         stopped().filter(|(_, member)| vouches(member)).map(|(addr, _)| addr).collect()
@@ -113,8 +113,10 @@ impl Machine {
     /// Without semi-sync, only a response from that server or a refused connection proves that it confirms nothing.
     fn unguarded(&self) -> Option<&ServerAddr> {
         let may = |(addr, member): &(&ServerAddr, &Member)| {
-            let silent = member.opened && !member.stopped && !member.gone && !self.waits_in_vain(addr, member);
-            silent && holds(Rule::SilentWinner) || member.stopped && member.open() && self.rejected.contains_key(*addr)
+            let silent =
+                member.changes.opened && !member.link.stopped && !member.is_down() && !self.waits_in_vain(addr, member);
+            silent && holds(Rule::SilentWinner)
+                || member.link.stopped && member.open() && self.selection.rejected.contains_key(*addr)
         };
         self.members.iter().find(may).map(|(addr, _)| addr)
     }
@@ -123,11 +125,12 @@ impl Machine {
     /// that are still running can send. Fencing the old primary does not prove this, because other replicas may send
     /// ACKs to `opened`.
     fn waits_in_vain(&self, opened: &ServerAddr, member: &Member) -> bool {
-        // `begun` is set on every replica after a takeover: the previous executor may have repointed any of them after
-        // its last write to the record.
-        let may =
-            |addr: &ServerAddr, other: &Member| self.durability.ackers.contains(addr) || other.moved || other.begun;
-        let runs = |(addr, other): &(&ServerAddr, &Member)| *addr != opened && may(addr, other) && !other.stopped;
+        // `may_have_writes` holds for every replica after a takeover: the previous executor may have repointed any of
+        // them after its last write to the record.
+        let may = |addr: &ServerAddr, other: &Member| {
+            self.durability.ackers.contains(addr) || other.changes.moved || other.may_have_writes()
+        };
+        let runs = |(addr, other): &(&ServerAddr, &Member)| *addr != opened && may(addr, other) && !other.link.stopped;
         let below = member.below.iter().filter(|addr| !self.members.contains_key(*addr)).count();
         let running = self.members.iter().filter(runs).count().saturating_add(below);
         let acks = self.policy.semi_sync.map_or(self.durability.wait_count, |wish| wish.acks);
@@ -139,7 +142,7 @@ impl Machine {
     /// Checks whether the failover has become unnecessary: the old primary is writable with all its known transactions,
     /// and no server chosen earlier is writable or wrote transactions that the old primary lacks.
     fn needless(&self) -> bool {
-        self.old_lives.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched()
+        self.old.writable.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched()
     }
 
     /// Checks that no client can have written to any server that this recovery chose.
@@ -148,12 +151,12 @@ impl Machine {
     /// transaction with its UUID that the old primary lacks. All servers are checked, because a commit that waits for
     /// an ACK is visible only on the semi-sync replicas.
     pub(super) fn untouched(&self) -> bool {
-        let old = self.old_lives.as_ref().map(|old| &old.executed).or_else(|| self.old_set());
+        let old = self.old.writable.as_ref().map(|old| &old.executed).or_else(|| self.old_set());
         let old = old.cloned().unwrap_or_default();
         let given_back = self.force.as_ref().and_then(|force| force.given_back);
         let untouched = |member: &Member| {
             let told = |seen: &&Observation| given_back.is_some_and(|since| seen.began() >= since);
-            let seen = member.seen.as_ref().filter(|seen| member.stopped || told(seen));
+            let seen = member.seen.as_ref().filter(|seen| member.link.stopped || told(seen));
             seen.is_some_and(|seen| {
                 let mut looks = self.members.values().filter_map(|other| other.seen.as_ref());
                 let uuid = &seen.identity.uuid;
@@ -161,18 +164,18 @@ impl Machine {
                 !seen.settings.writable() && looks.all(known)
             })
         };
-        let untouched = |member: &Member| !member.begun || untouched(member);
+        let untouched = |member: &Member| !member.may_have_writes() || untouched(member);
         self.chosen_before().all(|addr| self.members.get(addr).is_some_and(untouched))
     }
 
     /// Returns every server that this recovery has chosen, including the current choice.
     pub(super) fn chosen_before(&self) -> impl Iterator<Item = &ServerAddr> {
-        self.rejected.keys().chain(&self.record.new_primary).chain(self.record.left())
+        self.selection.rejected.keys().chain(&self.record.new_primary).chain(self.record.left())
     }
 
     pub(super) fn advance_fence(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if let Some(server) = self.already_writable() {
-            self.record.timings.writable.get_or_insert(gate.now.since_ms(self.first_sign));
+            self.record.timings.writable.get_or_insert(gate.now.since_ms(self.clock.first_sign));
             // A switchover persists the fencing time late, so the record may lack it.
             self.record.timings.fenced = self.record.timings.fenced.or(self.record.timings.chosen);
             self.record.new_primary = Some(server);
@@ -189,21 +192,21 @@ impl Machine {
         }
         self.stop_the_rest(gate, effects);
         let stopped = self.members.values().filter(|member| member.left_old()).count();
-        let waiting = self.members.keys().any(|addr| self.busy.contains_key(addr));
+        let waiting = self.members.keys().any(|addr| self.in_flight.contains_key(addr));
         let fenced = stopped > 0 && self.fence_holds() && self.unguarded().is_none();
         let grace_ms = if self.durability.wait_count == 0 { GRACE_ASYNC_MS } else { GRACE_MS };
-        let waited = gate.now.since_ms(self.stage_since) >= grace_ms;
+        let waited = gate.now.since_ms(self.clock.stage_since) >= grace_ms;
         if fenced && (!waiting || waited) {
-            if self.shortage.choice_due(stopped, gate.now) {
+            if self.selection.choice_due(stopped, gate.now) {
                 let fenced = Some(self.elapsed(gate));
                 match self.force.as_mut().filter(|force| force.blocked_since.is_some() && !force.dead) {
-                    _ if self.shortage.tried.is_some() => {}
+                    _ if self.selection.retry.is_some() => {}
                     Some(force) => force.left_at = fenced,
                     None => self.record.timings.fenced = fenced,
                 }
                 self.choose(gate, effects);
             }
-        } else if !waiting && gate.now >= self.retry_at {
+        } else if !waiting && gate.now >= self.clock.retry_at {
             if waited && self.old_can_go_on(gate.now) {
                 let reason = "the old primary is back with everything, and too few replicas are left to replace it";
                 self.give_up(Phase::Failed, reason.to_owned(), gate, effects);
@@ -218,9 +221,9 @@ impl Machine {
     fn already_writable(&self) -> Option<ServerAddr> {
         let chosen = self.record.new_primary.as_ref()?;
         let member = self.members.get(chosen)?;
-        let seen = member.seen.as_ref().filter(|_| member.stopped)?;
+        let seen = member.seen.as_ref().filter(|_| member.link.stopped)?;
         let done = seen.channels.iter().all(|channel| !channel.applier_running && channel.drained(&seen.executed));
-        (member.open() && done && !self.rejected.contains_key(chosen)).then(|| chosen.clone())
+        (member.open() && done && !self.selection.rejected.contains_key(chosen)).then(|| chosen.clone())
     }
 
     fn blocked(&mut self, stopped: usize, gate: Gate, effects: &mut Vec<Effect>) {
@@ -238,7 +241,7 @@ impl Machine {
             true => format!("{reason}; {} is back and lacks transactions that it had", self.record.old_primary),
             false => reason,
         };
-        if gate.now.since_ms(self.stage_since) >= ACTION_MS {
+        if gate.now.since_ms(self.clock.stage_since) >= ACTION_MS {
             self.mark_blocked(&reason, effects);
         }
     }
@@ -259,7 +262,7 @@ impl Machine {
         match &self.force {
             None => quorum,
             Some(_) if !holds(Rule::ForcedProof) => true,
-            Some(force) => self.old_fenced || quorum && (force.dead || self.durability.lossless),
+            Some(force) => self.old.fenced || quorum && (force.dead || self.durability.lossless),
         }
     }
 
@@ -272,16 +275,16 @@ impl Machine {
         let source = self.members.get(chosen).and_then(|member| member.seen.as_ref()?.semi_sync.source.as_ref());
         // A blocked applier also counts as a waiting session (M10), so require an applied relay log.
         let waits = source.is_some_and(|source| source.waiting > 0) && self.drained(chosen);
-        waits && now.since_ms(self.stage_since) < EPOCH_MS
+        waits && now.since_ms(self.clock.stage_since) < EPOCH_MS
     }
 
     /// Stops, without the retry delay, the replicas that were only probed so far, and those that replicate from a
     /// chosen server that failed to respond.
     fn stop_the_rest(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get(addr));
-        let left = chosen.is_some_and(|member| !member.stopped && member.error.is_some()) && self.leave_chosen();
+        let left = chosen.is_some_and(|member| !member.link.stopped && member.error.is_some()) && self.leave_chosen();
         let unasked = |(addr, member): (&ServerAddr, &Member)| {
-            !member.left_old() && member.error.is_none() && !self.busy.contains_key(addr)
+            !member.left_old() && member.error.is_none() && !self.in_flight.contains_key(addr)
         };
         if left || self.members.iter().any(unasked) {
             self.stop_receivers(gate, effects);
@@ -297,7 +300,7 @@ impl Machine {
     }
 
     fn leave_chosen(&mut self) -> bool {
-        let mut following = self.members.values_mut().filter(|member| member.ahead).peekable();
+        let mut following = self.members.values_mut().filter(|member| member.is_exempt()).peekable();
         let any = following.peek().is_some();
         following.for_each(Member::leave);
         any

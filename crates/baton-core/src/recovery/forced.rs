@@ -136,7 +136,7 @@ impl Machine {
         if self.ask_to_hand_over(gate, effects) {
             return true;
         }
-        let may_have_more = !self.old_refused && !self.old_fenced;
+        let may_have_more = !self.old.down && !self.old.fenced;
         let Some(force) = &mut self.force else { return false };
         let waits_for_nobody = self.durability.wait_count == 0 && self.record.cause.is_forced();
         if let Some(before) = force.before.as_ref().filter(|_| may_have_more && !force.dead && waits_for_nobody) {
@@ -159,7 +159,7 @@ impl Machine {
         let Some(force) = &self.force else { return true };
         // Refuse the recovery if the fence is not proven in time. If a chosen server may have been written to, aborting
         // is unsafe, so keep retrying the fence.
-        if gate.now.since_ms(self.stage_since) >= PROOF_MS && !self.fence_holds() && self.untouched() {
+        if gate.now.since_ms(self.clock.stage_since) >= PROOF_MS && !self.fence_holds() && self.untouched() {
             self.give_up(Phase::Refused, self.unproven(), gate, effects);
             return false;
         }
@@ -170,7 +170,7 @@ impl Machine {
             }
             HandOver::Asked => {
                 // Blocking writes failed, and the switchover could not be aborted. Continue by fencing.
-                let declined = force.error.is_some() && !self.busy.contains_key(&self.record.old_primary);
+                let declined = force.error.is_some() && !self.in_flight.contains_key(&self.record.old_primary);
                 if declined || !holds(Rule::WritesStopFirst) {
                     self.end_hand_over(gate, effects);
                 }
@@ -190,7 +190,7 @@ impl Machine {
                 false
             }
             HandOver::Over => {
-                if gate.now >= self.retry_at && !self.spares_old(gate) {
+                if gate.now >= self.clock.retry_at && !self.spares_old(gate) {
                     self.fence_forced(gate, effects);
                 }
                 true
@@ -200,13 +200,13 @@ impl Machine {
 
     fn end_hand_over(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         // Every replica must be stopped next, and a server runs one action at a time, so wait until none is busy.
-        if self.members.keys().any(|addr| self.busy.contains_key(addr)) {
+        if self.members.keys().any(|addr| self.in_flight.contains_key(addr)) {
             return;
         }
         if let Some(force) = &mut self.force {
             force.hand_over = HandOver::Over;
         }
-        self.stage_since = gate.now;
+        self.clock.stage_since = gate.now;
         self.stop_receivers(gate, effects);
         if !self.spares_old(gate) {
             self.fence_forced(gate, effects);
@@ -216,9 +216,9 @@ impl Machine {
     fn wait_for_replicas(&mut self, gate: Gate, set: &GtidSet, effects: &mut Vec<Effect>) {
         let wanted = |addr: &&ServerAddr| self.record.candidate.as_ref().is_none_or(|candidate| candidate == *addr);
         let open = self.members.iter().filter(|(_, member)| member.failures < FAILURES_MAX).map(|(addr, _)| addr);
-        let open = open.filter(|addr| !self.busy.contains_key(*addr)).filter(wanted);
+        let open = open.filter(|addr| !self.in_flight.contains_key(*addr)).filter(wanted);
         let open: Vec<_> = open.cloned().collect();
-        for addr in open.iter().filter(|_| gate.now >= self.retry_at).collect::<Vec<_>>() {
+        for addr in open.iter().filter(|_| gate.now >= self.clock.retry_at).collect::<Vec<_>>() {
             let wait = Action::WaitApplied { set: set.clone(), wait_ms: HAND_OVER_SLICE_MS };
             self.act(gate, addr, wait, HAND_OVER_SLICE_MS.saturating_add(ACTION_MS), effects);
         }
@@ -243,7 +243,7 @@ impl Machine {
     }
 
     fn fence_forced(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if !self.old_fenced && !self.old_refused && !self.busy.contains_key(&self.record.old_primary) {
+        if !self.old.fenced && !self.old.down && !self.in_flight.contains_key(&self.record.old_primary) {
             self.touch(gate, Action::Fence, effects);
         }
     }

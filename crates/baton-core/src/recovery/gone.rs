@@ -21,13 +21,13 @@ impl Machine {
         self.record.gone_ackers = self.durability.gone.iter().cloned().collect();
         self.record.unknown_ackers = self.durability.unknown_ackers;
         self.record.lossless = self.durability.lossless;
-        let at_ms = i64::try_from(snapshot.at.since_ms(self.first_sign)).unwrap_or(i64::MAX);
+        let at_ms = i64::try_from(snapshot.at.since_ms(self.clock.first_sign)).unwrap_or(i64::MAX);
         let saw = "is gone for good, as a person vouches".to_owned();
         let vouched = |server: &ServerAddr| Evidence { server: server.clone(), saw: saw.clone(), at_ms };
         self.record.evidence.extend(gone.iter().map(vouched));
         self.policy = policy.clone();
         if self.stage == Stage::Fence {
-            self.save_again_at.get_or_insert(self.stage_since);
+            self.persisted.retry_at.get_or_insert(self.clock.stage_since);
         }
         true
     }

@@ -6,11 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     Cause, Part, Phase, Recovery, Timings,
     forced::Force,
-    job::Leaving,
-    machine::{Machine, Stage},
-    member::{Member, receivers_stopped},
-    promote::Winner,
-    select::Shortage,
+    job::Handoff,
+    machine::{Clock, Machine, Stage},
+    member::{Member, PromotionWrites, receivers_stopped},
+    old_primary::OldPrimaryState,
+    persist::Persisted,
+    promote::Promotion,
+    reopen::Reopening,
+    route::Routing,
+    select::Selection,
 };
 use crate::{
     durability::Durability,
@@ -127,25 +131,26 @@ impl Machine {
         let (durability, closed_stored) = (record.durability(), record.stored().closed);
         let first_sign = Mono(snapshot.at.0.saturating_sub(record.elapsed_ms(wall_ms)));
         let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
-        (machine.record.executor, machine.closed_stored, machine.left) = (executor.to_owned(), closed_stored, left);
+        (machine.record.executor, machine.persisted.old_fenced_or_dead, machine.former_addrs) =
+            (executor.to_owned(), closed_stored, left);
         machine.record.old_primary_dead &= machine.force.as_ref().is_some_and(|force| force.dead);
         let led_off = machine.led_off();
         for (addr, member) in &mut machine.members {
             member.doubt(since, snapshot.at);
             // The previous executor may have written to any of these servers.
-            member.begun = true;
-            member.held = machine.record.cause.hands_over() && led_off.contains(addr);
+            member.changes.promotion = PromotionWrites::Possible;
+            member.changes.held = machine.record.cause.hands_over() && led_off.contains(addr);
         }
         if let Some(force) = &mut machine.force {
             force.resumed = true;
             // Only without semi-sync does a probe of the chosen server show all its transactions. With semi-sync, its
             // replicas may have one that it has not committed yet.
             let back = machine.record.cause.hands_over() && machine.record.wait_count == 0;
-            force.given_back = machine.old_lives.as_ref().filter(|_| back).map(|_| since);
+            force.given_back = machine.old.writable.as_ref().filter(|_| back).map(|_| since);
         }
         let chosen = machine.record.new_primary.as_ref();
         if let Some(member) = chosen.and_then(|addr| machine.members.get_mut(addr)) {
-            member.opened = true;
+            member.changes.opened = true;
         }
         machine
     }
@@ -187,44 +192,39 @@ impl Machine {
             |reach: Reach<'_>| matches!(reach, Reach::Failing(failure) if failure.kind == FailureKind::Refused);
         let answering = old_state.and_then(|state| state.answering());
         let reopens = record.cause.reopens();
-        Self {
-            old: snapshot.last(&record.old_primary).filter(|_| answering.is_none() || reopens).cloned(),
-            old_lives: answering.filter(|seen| seen.settings.writable()).cloned(),
-            old_refused: old_state.is_some_and(|state| refused(state.reach())),
-            old_fenced: false,
-            old_woke: false,
-            force: Force::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
-            reopen: None,
+        let old = OldPrimaryState {
+            before_failure: snapshot.last(&record.old_primary).filter(|_| answering.is_none() || reopens).cloned(),
+            writable: answering.filter(|seen| seen.settings.writable()).cloned(),
+            down: old_state.is_some_and(|state| refused(state.reach())),
+            ..OldPrimaryState::default()
+        };
+        let reopen = Reopening {
+            attempt: None,
             // An aborted recovery restores the old primary's previous wait count instead of using the membership.
-            kept: reopen::kept(snapshot, policy, &record.old_primary).filter(|_| reopens),
+            membership: reopen::kept(snapshot, policy, &record.old_primary).filter(|_| reopens),
             // A non-empty reason means that a user requested the recovery.
             objection: reopens
                 .then(|| reopen::objection(snapshot, policy, &record.old_primary, !record.cause.reason.is_empty()))
                 .flatten(),
-            leaving: Leaving::default(),
-            shortage: Shortage::default(),
+        };
+        let now = snapshot.at;
+        Self {
+            force: Force::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
             record,
             policy: policy.clone(),
             durability,
-            members,
-            left: BTreeSet::new(),
-            rejected: BTreeMap::new(),
-            busy: BTreeMap::new(),
             stage: Stage::Begin,
-            winner: Winner::Drain,
-            catch_up: None,
-            first_sign,
-            stage_since: snapshot.at,
-            progress_at: snapshot.at,
-            retry_at: snapshot.at,
-            claimed: None,
-            saved_choice: None,
-            closed_stored: false,
-            save_again_at: None,
-            withdrawn: false,
-            route_at: snapshot.at,
-            routing: false,
-            led_back: false,
+            clock: Clock { first_sign, stage_since: now, progress_at: now, retry_at: now },
+            old,
+            members,
+            former_addrs: BTreeSet::new(),
+            in_flight: BTreeMap::new(),
+            selection: Selection::default(),
+            promotion: Promotion::default(),
+            routing: Routing::new(now),
+            persisted: Persisted::default(),
+            reopen,
+            handoff: Handoff::default(),
         }
     }
 }

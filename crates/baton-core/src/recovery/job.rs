@@ -21,25 +21,41 @@ pub enum When {
     Writable,
 }
 
-/// Progress of the handoff.
+/// State of the handoff.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Leaving {
-    pub(super) when: Option<When>,
-    /// The Job has been created.
-    pub(super) started: bool,
-    /// The handoff write is in flight.
-    pub(super) under_way: bool,
-    /// The handoff write was sent at least once, so the record may already belong to the Job.
-    pub(super) tried: bool,
+pub(super) struct Handoff {
+    when: Option<When>,
+    progress: Progress,
     /// An action that this process started before the recovery is still running on a server.
-    pub(super) barred: bool,
+    barred: bool,
+}
+
+/// Progress of the handoff, in the order in which the states are first reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+enum Progress {
+    /// The Job has not been created.
+    #[default]
+    NoJob,
+    /// The Job exists, and the handoff write has not been sent.
+    JobCreated,
+    /// The handoff write is in flight.
+    Writing,
+    /// The handoff write has returned. Even after an error, it may have been applied.
+    Sent,
+}
+
+impl Handoff {
+    /// Checks whether the handoff write was sent at least once, so that the record may already belong to the Job.
+    fn write_sent(&self) -> bool {
+        self.progress >= Progress::Writing
+    }
 }
 
 impl Machine {
     /// Schedules a handoff to the Job `name`, which is created before the handoff.
     pub fn leave_to(&mut self, name: String, when: When) {
         self.record.job = Some(JobRecord { name, problem: String::new() });
-        self.leaving.when = Some(when);
+        self.handoff.when = Some(when);
     }
 
     /// Checks whether the record has everything that a Job, which has no probe history, needs to choose the new
@@ -55,8 +71,8 @@ impl Machine {
             .members
             .values()
             .filter_map(|member| member.seen.as_ref())
-            .chain(&self.old)
-            .chain(&self.old_lives)
+            .chain(&self.old.before_failure)
+            .chain(&self.old.writable)
             .any(untidy)
         {
             return false;
@@ -65,7 +81,7 @@ impl Machine {
         if hangs || self.members.values().any(|member| member.forgot.is_some() || asked(member)) {
             return false;
         }
-        let Some(old) = &self.old else { return true };
+        let Some(old) = &self.old.before_failure else { return true };
         let anywhere = self.policy.promotion.within == Within::Anywhere;
         let placed = old.facts.zone.is_some() || old.facts.region.is_some();
         self.record.old_primary_set.is_some() && old.channels.is_empty() && (anywhere || !placed)
@@ -80,12 +96,12 @@ impl Machine {
     /// Sets whether an action that this process started before the recovery is still running on a server. The handoff
     /// waits for it.
     pub fn bar_leaving(&mut self, barred: bool) {
-        self.leaving.barred = barred;
+        self.handoff.barred = barred;
     }
 
     fn leaves(&self) -> Option<When> {
         let usable = self.record.job.as_ref().is_some_and(|job| job.problem.is_empty());
-        self.leaving.when.filter(|_| usable)
+        self.handoff.when.filter(|_| usable)
     }
 
     pub(super) fn leaves_at_once(&self) -> bool {
@@ -104,7 +120,7 @@ impl Machine {
 
     pub(super) fn on_job_started(&mut self, gate: Gate, result: Result<(), String>, effects: &mut Vec<Effect>) {
         match (result, &mut self.record.job) {
-            (Ok(()), _) => self.leaving.started = true,
+            (Ok(()), _) => self.handoff.progress = self.handoff.progress.max(Progress::JobCreated),
             (Err(_), None) => {}
             (Err(reason), Some(job)) => {
                 job.problem = reason;
@@ -125,9 +141,10 @@ impl Machine {
     }
 
     pub(super) fn advance_leaving(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let ready = self.leaving.started && self.busy.is_empty() && !self.routing && !self.leaving.barred;
-        if ready && !self.leaving.under_way && gate.now >= self.retry_at {
-            (self.leaving.under_way, self.leaving.tried) = (true, true);
+        let due = matches!(self.handoff.progress, Progress::JobCreated | Progress::Sent);
+        let idle = self.in_flight.is_empty() && !self.routing.in_flight && !self.handoff.barred;
+        if due && idle && gate.now >= self.clock.retry_at {
+            self.handoff.progress = Progress::Writing;
             effects.push(Effect::Leave);
         }
     }
@@ -135,25 +152,27 @@ impl Machine {
     /// Checks whether the leader may still fence the old primary while a handoff is pending: the new primary is
     /// writable, and the handoff write has not been sent.
     pub(super) fn may_still_fence(&self) -> bool {
-        self.stage == Stage::Leave && self.record.phase.promoted() && !self.leaving.tried
+        self.stage == Stage::Leave && self.record.phase.promoted() && !self.handoff.write_sent()
     }
 
     /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
     /// state.
     #[must_use]
     pub fn may_be_left(&self) -> bool {
-        self.stage == Stage::Leave && self.leaving.tried
+        self.stage == Stage::Leave && self.handoff.write_sent()
     }
 
     pub(super) fn on_left(&mut self, gate: Gate, done: bool, effects: &mut Vec<Effect>) {
-        self.leaving.under_way = false;
+        if self.handoff.progress == Progress::Writing {
+            self.handoff.progress = Progress::Sent;
+        }
         if done {
             self.record.executor = String::new();
             self.stage = Stage::Done;
-            self.save_again_at = None;
+            self.persisted.retry_at = None;
             effects.push(Effect::Finish);
         } else {
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
         }
     }
 }

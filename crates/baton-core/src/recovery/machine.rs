@@ -3,18 +3,38 @@
 //! The steps follow safety.md, "Failing over". Every effect is idempotent. A machine resumed from a record starts by
 //! fencing again, which is always safe, unless the record shows that the new primary is writable. The engine performs
 //! the effects and passes their results back, but only while its leadership is certain.
+//!
+//! ```text
+//! Begin --> Fence --> Promote --> Route --> Complete --> Done (Succeeded)
+//!            | ^       | |
+//!            | +-------|-+  the chosen server failed, or a replica must be stopped again
+//!            v         v
+//!            +- abort -+--> [Reopen] --> Restore --> Done (Failed or Refused)
+//!
+//! Begin --> Reopen --> Restore --> Done         a read-only primary is made writable again
+//! Begin or Complete --> Handoff --> Done        a Job resumes the recovery from its record
+//! ```
+//!
+//! | Stage | Module | Work |
+//! | --- | --- | --- |
+//! | Begin | `persist` | creates the record and acquires its epoch |
+//! | Fence | `fence`, `select`; `forced`, `switchover` | stops the receivers and chooses the new primary |
+//! | Promote | `promote`, `catch_up`, `semi_sync` | relay log, promotion lock, semi-sync, epoch row, `Action::Unfence` |
+//! | Route | `route` | routes clients to the new primary |
+//! | Complete | `complete`, `repoint` | repoints the remaining replicas |
+//! | Reopen | `reopen` | makes the old primary writable again |
+//! | Restore | `abort` | restarts the stopped receivers |
+//! | Handoff | `job` | hands the record off to a Job |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Phase, Recovery, Stored, forced::Force, job::Leaving, member::Member, promote::Winner, reopen::Reopen,
-    select::Shortage,
+    Phase, Recovery, Stored, forced::Force, job::Handoff, member::Member, old_primary::OldPrimaryState,
+    persist::Persisted, promote::Promotion, reopen::Reopening, route::Routing, select::Selection,
 };
 use crate::{
-    candidate::CatchUp,
     durability::Durability,
     id::ServerAddr,
-    membership::Membership,
     observation::Observation,
     policy::Policy,
     step::{Action, ActionError},
@@ -114,53 +134,38 @@ pub(super) enum Stage {
 pub struct Machine {
     pub(super) record: Recovery,
     pub(super) policy: Policy,
+    /// Semi-sync guarantee of the old primary, which determines the fencing quorum.
     pub(super) durability: Durability,
-    /// Last probe of the old primary before it failed. Later probes may show commits that were never confirmed, because
-    /// both crash recovery (M6) and fencing commit the transactions that were waiting for an ACK.
-    pub(super) old: Option<Observation>,
-    /// Latest probe of the old primary, if it shows the server as writable.
-    pub(super) old_lives: Option<Observation>,
-    pub(super) old_refused: bool,
-    pub(super) old_fenced: bool,
-    /// The old primary was writable when this recovery fenced it.
-    pub(super) old_woke: bool,
+    pub(super) stage: Stage,
+    pub(super) clock: Clock,
+    pub(super) old: OldPrimaryState,
+    /// Replicas of the old primary, including the chosen server.
     pub(super) members: BTreeMap<ServerAddr, Member>,
     /// Former addresses of servers whose pods were recreated.
-    pub(super) left: BTreeSet<ServerAddr>,
-    pub(super) rejected: BTreeMap<ServerAddr, String>,
-    pub(super) busy: BTreeMap<ServerAddr, (Action, Mono)>,
-    pub(super) stage: Stage,
-    pub(super) winner: Winner,
-    pub(super) catch_up: Option<CatchUp>,
-    pub(super) first_sign: Mono,
-    pub(super) stage_since: Mono,
-    pub(super) progress_at: Mono,
-    pub(super) retry_at: Mono,
-    /// Server whose promotion lock a switchover took before blocking writes, and the time until which that lock is
-    /// usable.
-    pub(super) claimed: Option<(ServerAddr, Mono)>,
-    /// New primary named in the persisted record.
-    pub(super) saved_choice: Option<ServerAddr>,
-    /// The persisted record may state that the old primary is fenced or dead.
-    pub(super) closed_stored: bool,
-    /// Time at which to persist the record again, for example after a failed write.
-    pub(super) save_again_at: Option<Mono>,
-    /// The old primary has been removed from routing.
-    pub(super) withdrawn: bool,
-    /// Earliest time of the next routing attempt.
-    pub(super) route_at: Mono,
-    pub(super) routing: bool,
-    /// The recovery was aborted, and clients are routed to the old primary again.
-    pub(super) led_back: bool,
+    pub(super) former_addrs: BTreeSet<ServerAddr>,
+    /// Action in flight on each server, with its start time.
+    pub(super) in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     /// Set if the old primary may be alive: in a forced failover, a switchover, or a failover for stalled commits.
     pub(super) force: Option<Force>,
-    pub(super) reopen: Option<Reopen>,
-    /// Persisted semi-sync membership of a primary that is being made writable again, if Baton manages semi-sync.
-    pub(super) kept: Option<Membership>,
-    /// Reason why the read-only primary must not be made writable again.
-    pub(super) objection: Option<String>,
-    pub(super) leaving: Leaving,
-    pub(super) shortage: Shortage,
+    pub(super) selection: Selection,
+    pub(super) promotion: Promotion,
+    pub(super) routing: Routing,
+    pub(super) persisted: Persisted,
+    pub(super) reopen: Reopening,
+    pub(super) handoff: Handoff,
+}
+
+/// Times from which the machine measures its deadlines.
+#[derive(Debug, Clone)]
+pub(super) struct Clock {
+    /// First sign of the failure. The times in the record are relative to it.
+    pub(super) first_sign: Mono,
+    /// Start of the current stage, or of the current wait within it.
+    pub(super) stage_since: Mono,
+    /// Last time in this stage at which a replica's executed set changed.
+    pub(super) progress_at: Mono,
+    /// Earliest time at which a failed action is retried.
+    pub(super) retry_at: Mono,
 }
 
 impl Machine {
@@ -178,7 +183,7 @@ impl Machine {
     /// Checks whether the machine has nothing more to do.
     #[must_use]
     pub fn finished(&self) -> bool {
-        self.stage == Stage::Done && self.save_again_at.is_none()
+        self.stage == Stage::Done && self.persisted.retry_at.is_none()
     }
 
     /// Processes one event and returns the effects to perform.
@@ -203,7 +208,7 @@ impl Machine {
     }
 
     fn start(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        self.stage_since = gate.now;
+        self.clock.stage_since = gate.now;
         match self.record.phase {
             Phase::Pending => self.begin(gate, effects),
             phase if phase.finished() => {
@@ -232,8 +237,8 @@ impl Machine {
 
     /// Emits every effect that is possible in the current state.
     fn advance(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if self.save_again_at.is_some_and(|at| gate.now >= at) && !self.may_be_left() {
-            self.save_again_at = None;
+        if self.persisted.retry_at.is_some_and(|at| gate.now >= at) && !self.may_be_left() {
+            self.persisted.retry_at = None;
             effects.push(Effect::Save);
         }
         self.give_up_handing_over(gate, effects);
@@ -261,7 +266,7 @@ impl Machine {
         budget_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
-        if self.busy.contains_key(server) {
+        if self.in_flight.contains_key(server) {
             return;
         }
         if let Some(member) = self.members.get_mut(server) {
@@ -272,26 +277,22 @@ impl Machine {
                 effects.extend(left_at.map(|_| Effect::Save));
                 self.record.timings.fenced = self.record.timings.fenced.or(left_at);
             }
-            member.held |= matches!(action, Action::StopReceiver | Action::Join { .. }) && !member.rests;
-            member.moved |= matches!(action, Action::Repoint { .. } | Action::Join { .. });
-            member.opened |= action == Action::Unfence;
-            member.reigned |= matches!(action, Action::WriteEpoch { .. });
-            member.begun |= matches!(action, Action::WriteEpoch { .. } | Action::Unfence);
+            member.note_sent(&action);
         }
-        self.busy.insert(server.clone(), (action.clone(), gate.now));
+        self.in_flight.insert(server.clone(), (action.clone(), gate.now));
         effects.push(Effect::Act(server.clone(), action, budget_ms));
     }
 
     pub(super) fn enter(&mut self, stage: Stage, phase: Phase, gate: Gate) {
         self.stage = stage;
         self.record.phase = phase;
-        self.stage_since = gate.now;
-        self.progress_at = gate.now;
-        self.retry_at = gate.now;
+        self.clock.stage_since = gate.now;
+        self.clock.progress_at = gate.now;
+        self.clock.retry_at = gate.now;
     }
 
     /// Returns the milliseconds since the first sign of the failure.
     pub(super) fn elapsed(&self, gate: Gate) -> u64 {
-        gate.now.since_ms(self.first_sign)
+        gate.now.since_ms(self.clock.first_sign)
     }
 }

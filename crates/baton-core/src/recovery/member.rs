@@ -21,46 +21,100 @@ const DOUBT_MS: u64 = 1500;
 pub(super) struct Member {
     /// Latest probe, from the snapshot or from an action.
     pub(super) seen: Option<Observation>,
-    /// This recovery stopped the replica's receivers, and `seen` was read after that.
-    pub(super) stopped: bool,
+    pub(super) link: Link,
+    pub(super) changes: Changes,
     /// Error of the last action, if it failed.
-    pub(super) error: Option<String>,
-    /// The replica replicates from the new primary.
-    pub(super) follows: bool,
-    /// The replica was repointed to the candidate before the current choice, so it sends no ACKs to the old primary.
-    /// `seen` was read after that.
-    pub(super) ahead: bool,
-    /// The replica may already replicate from the chosen server, so it is probed before its receiver is stopped.
-    pub(super) may_stay: bool,
-    /// Set while `follows` rests on a probe from before the takeover. Holds the takeover time and the deadline for a
-    /// newer probe.
-    pub(super) doubt: Option<(Mono, Mono)>,
-    /// Semi-sync replicas of this replica.
-    pub(super) below: BTreeSet<ServerAddr>,
+    pub(super) error: Option<LastError>,
     /// Number of consecutive failed actions.
     pub(super) failures: u32,
-    /// This recovery may have stopped the receivers and has not restarted them. An abort must do so.
-    pub(super) held: bool,
+    /// Semi-sync replicas of this replica.
+    pub(super) below: BTreeSet<ServerAddr>,
     /// Set if the replica may have lost transactions that it once had.
     pub(super) forgot: Option<Forgot>,
-    /// This recovery may have made the server writable.
-    pub(super) opened: bool,
-    /// This recovery, under any executor, may have written the epoch row to the server or made it writable.
-    pub(super) begun: bool,
-    /// This executor sent the epoch write to the server, which may therefore have a transaction of its own.
-    pub(super) reigned: bool,
-    /// This executor sent the server a statement that changes its source.
-    pub(super) moved: bool,
-    /// This recovery fenced the server, so `offline_mode` is on.
-    pub(super) fenced: bool,
     /// The replica is under maintenance and was already stopped. It stays stopped unless the new primary needs its
     /// ACKs.
     pub(super) rests: bool,
-    /// The last connection attempt was refused, so no mysqld is running there.
-    pub(super) gone: bool,
     /// The server gets no further chance if its promotion is rejected: it has had its second one, or its applier was
     /// stuck.
     pub(super) spared: bool,
+}
+
+/// The known state of a replica's receivers. The fields are independent: a replica that was stopped and then repointed
+/// is both `stopped` and `follows`.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Link {
+    /// This recovery stopped the replica's receivers, and the member's probe was read after that.
+    pub(super) stopped: bool,
+    /// The replica replicates from the new primary.
+    pub(super) follows: bool,
+    pub(super) exemption: Exemption,
+    /// Set while `follows` rests on a probe from before the takeover. Holds the takeover time and the deadline for a
+    /// newer probe.
+    doubt: Option<(Mono, Mono)>,
+}
+
+/// Whether a replica's receiver may keep running during fencing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Exemption {
+    /// The receiver must be stopped.
+    #[default]
+    None,
+    /// The replica may already replicate from the chosen server, so it is probed before its receiver is stopped.
+    Unverified,
+    /// The replica was repointed to the candidate before the current choice, so it sends no ACKs to the old primary.
+    /// The member's probe was read after that.
+    Granted,
+}
+
+impl Exemption {
+    /// Gives up on verifying the exemption. A granted one remains.
+    pub(super) fn abandon_check(&mut self) {
+        if *self == Self::Unverified {
+            *self = Self::None;
+        }
+    }
+
+    /// Revokes a granted exemption. An unverified one is still to be checked.
+    pub(super) fn revoke(&mut self) {
+        if *self == Self::Granted {
+            *self = Self::None;
+        }
+    }
+}
+
+/// Changes that this recovery may have made to a server. Except for `fenced`, each is set when its action is sent,
+/// because an action without a response may have been applied.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Changes {
+    /// This recovery may have stopped the receivers and has not restarted them. An abort must do so.
+    pub(super) held: bool,
+    /// This executor sent the server a statement that changes its source.
+    pub(super) moved: bool,
+    pub(super) promotion: PromotionWrites,
+    /// This recovery may have made the server writable.
+    pub(super) opened: bool,
+    /// This recovery fenced the server, so `offline_mode` is on.
+    pub(super) fenced: bool,
+}
+
+/// Writes that a promotion may have caused on a server. The value never decreases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(super) enum PromotionWrites {
+    /// No executor has written the epoch row to the server or made it writable.
+    #[default]
+    None,
+    /// This recovery, under any executor, may have written the epoch row to the server or made it writable.
+    Possible,
+    /// This executor sent the epoch write to the server, which may therefore have a transaction of its own.
+    EpochSent,
+}
+
+/// The error of a failed action.
+#[derive(Debug, Clone)]
+pub(super) struct LastError {
+    pub(super) message: String,
+    /// The connection was refused, so no mysqld is running there.
+    pub(super) server_down: bool,
 }
 
 impl Member {
@@ -73,7 +127,8 @@ impl Member {
         };
         let forgot = snapshot.servers.get(addr).and_then(|state| state.forgot.clone());
         let below = ackers::below(snapshot, addr);
-        Self { follows: seen.as_ref().is_some_and(follows_new), below, seen, forgot, ..Self::default() }
+        let link = Link { follows: seen.as_ref().is_some_and(follows_new), ..Link::default() };
+        Self { link, below, seen, forgot, ..Self::default() }
     }
 
     /// Marks `follows` as unconfirmed if it rests on a probe from before the takeover at `since`.
@@ -82,68 +137,108 @@ impl Member {
     /// of stopping the receiver itself, because that would block commits on the new primary.
     pub(super) fn doubt(&mut self, since: Mono, now: Mono) {
         let old = self.seen.as_ref().is_some_and(|seen| seen.began() < since);
-        self.doubt = (self.follows && old).then(|| (since, now.plus_ms(DOUBT_MS)));
+        self.link.doubt = (self.link.follows && old).then(|| (since, now.plus_ms(DOUBT_MS)));
     }
 
     /// Checks that the replica sends no more ACKs to the old primary, and that `seen` includes everything it
     /// acknowledged.
     pub(super) fn left_old(&self) -> bool {
-        self.stopped || self.ahead
+        self.link.stopped || self.is_exempt()
     }
 
     /// Discards what is known about the receivers, so that they are stopped again.
     pub(super) fn begin_anew(&mut self) {
-        (self.stopped, self.follows, self.ahead, self.may_stay) = (false, false, false, false);
-        self.doubt = None;
+        self.link = Link::default();
     }
 
     /// Checks whether `follows` still awaits confirmation by a probe. After the deadline, the replica is assumed not to
     /// replicate from the new primary.
     pub(super) fn in_doubt(&mut self, now: Mono) -> bool {
-        let Some((_, until)) = self.doubt.filter(|_| self.follows) else { return false };
+        let Some((_, until)) = self.link.doubt.filter(|_| self.link.follows) else { return false };
         if now >= until {
-            (self.doubt, self.follows) = (None, false);
+            (self.link.doubt, self.link.follows) = (None, false);
         }
         now < until
     }
 
     /// Confirms or corrects an unconfirmed `follows` with a probe that started after the takeover.
     pub(super) fn settle(&mut self, seen: &Observation, winner: Option<&ServerAddr>) {
-        if self.doubt.is_some_and(|(since, _)| self.follows && seen.began() >= since) {
+        if self.link.doubt.is_some_and(|(since, _)| self.link.follows && seen.began() >= since) {
             let running =
                 |channel: &Channel| channel.receiver != Receiver::Stopped && channel.source.as_ref() == winner;
-            (self.doubt, self.follows) = (None, seen.channels.iter().any(running));
-            self.stopped = receivers_stopped(seen);
+            (self.link.doubt, self.link.follows) = (None, seen.channels.iter().any(running));
+            self.link.stopped = receivers_stopped(seen);
             self.seen = Some(seen.clone());
         }
     }
 
     /// Checks whether the server was writable at its last probe, and this recovery may have made it so.
     pub(super) fn open(&self) -> bool {
-        self.opened && self.seen.as_ref().is_some_and(|seen| seen.settings.writable())
+        self.changes.opened && self.seen.as_ref().is_some_and(|seen| seen.settings.writable())
+    }
+
+    pub(super) fn is_exempt(&self) -> bool {
+        self.link.exemption == Exemption::Granted
+    }
+
+    pub(super) fn may_be_exempt(&self) -> bool {
+        self.link.exemption == Exemption::Unverified
+    }
+
+    /// Checks whether any executor may have written the epoch row to the server or made it writable.
+    pub(super) fn may_have_writes(&self) -> bool {
+        self.changes.promotion != PromotionWrites::None
+    }
+
+    pub(super) fn epoch_sent(&self) -> bool {
+        self.changes.promotion == PromotionWrites::EpochSent
+    }
+
+    /// Checks whether the last connection attempt was refused.
+    pub(super) fn is_down(&self) -> bool {
+        self.error.as_ref().is_some_and(|error| error.server_down)
+    }
+
+    pub(super) fn error_message(&self) -> Option<String> {
+        self.error.as_ref().map(|error| error.message.clone())
+    }
+
+    /// Records the changes that `action` may make, before it is sent.
+    pub(super) fn note_sent(&mut self, action: &Action) {
+        let changes = &mut self.changes;
+        changes.held |= matches!(action, Action::StopReceiver | Action::Join { .. }) && !self.rests;
+        changes.moved |= matches!(action, Action::Repoint { .. } | Action::Join { .. });
+        changes.opened |= *action == Action::Unfence;
+        changes.promotion = changes.promotion.max(match action {
+            Action::WriteEpoch { .. } => PromotionWrites::EpochSent,
+            Action::Unfence => PromotionWrites::Possible,
+            _ => PromotionWrites::None,
+        });
     }
 
     /// Updates the state after `action` succeeded and returned the probe `seen`.
     pub(super) fn done(&mut self, action: &Action, seen: &Observation, winner: Option<&ServerAddr>) {
         match action {
-            Action::Look if self.may_stay => self.stays(seen, winner),
+            Action::Look if self.may_be_exempt() => self.stays(seen, winner),
             Action::StopReceiver => {
-                self.stopped = receivers_stopped(seen);
-                (self.follows, self.ahead) = (false, false);
+                self.link.stopped = receivers_stopped(seen);
+                self.link.follows = false;
+                self.link.exemption.revoke();
                 // A server that is read-only now stays so: a delayed statement from an earlier executor is rejected,
                 // because its deadline has passed.
-                self.opened &= seen.settings.writable();
-                if !self.stopped {
-                    self.error = Some("its receivers are started again by somebody else".to_owned());
+                self.changes.opened &= seen.settings.writable();
+                if !self.link.stopped {
+                    let message = "its receivers are started again by somebody else".to_owned();
+                    self.error = Some(LastError { message, server_down: false });
                 }
             }
-            Action::StartReceiver => (self.stopped, self.held) = (false, false),
+            Action::StartReceiver => (self.link.stopped, self.changes.held) = (false, false),
             Action::Repoint { source, .. } | Action::Join { source, .. } => {
-                self.follows = Some(source) == winner;
-                self.held = false;
+                self.link.follows = Some(source) == winner;
+                self.changes.held = false;
             }
-            Action::Fence => self.fenced = true,
-            Action::SetReadOnly => self.fenced = false,
+            Action::Fence => self.changes.fenced = true,
+            Action::SetReadOnly => self.changes.fenced = false,
             _ => {}
         }
     }
@@ -151,15 +246,17 @@ impl Member {
     /// Resets the replica for a new round of fencing. Its receiver will be stopped unless a fresh probe shows that it
     /// replicates from the chosen server.
     pub(super) fn begin_again(&mut self) {
-        let follows = self.follows;
+        let follows = self.link.follows;
         self.leave();
-        self.may_stay = follows;
+        if follows {
+            self.link.exemption = Exemption::Unverified;
+        }
     }
 
     /// Marks the receiver as still to be stopped. If the replica was replicating from the chosen server, an abort
     /// repoints it to the old primary.
     pub(super) fn leave(&mut self) {
-        self.held |= self.follows && !self.rests;
+        self.changes.held |= self.link.follows && !self.rests;
         self.begin_anew();
     }
 
@@ -170,7 +267,8 @@ impl Member {
         // A receiver that is still connecting does not qualify, because its next attempt may be a minute away.
         let runs = seen.channels.iter().any(|channel| channel.receiver == Receiver::Running);
         let stays = acks && runs && only_from(seen, winner);
-        (self.ahead, self.follows, self.may_stay) = (stays, stays, false);
+        self.link.follows = stays;
+        self.link.exemption = if stays { Exemption::Granted } else { Exemption::None };
     }
 }
 

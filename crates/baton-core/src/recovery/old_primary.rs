@@ -16,6 +16,24 @@ use crate::{
 /// Maximum age of a probe of the old primary that still counts as current, in milliseconds.
 pub(super) const SHOWS_MS: u64 = 1000;
 
+/// Probes and fencing state of the old primary.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OldPrimaryState {
+    /// Last probe before it failed. Later probes may show commits that were never confirmed, because both crash
+    /// recovery (M6) and fencing commit the transactions that were waiting for an ACK.
+    pub(super) before_failure: Option<Observation>,
+    /// Latest probe, if it shows the server as writable.
+    pub(super) writable: Option<Observation>,
+    /// Latest probe since the recovery began, if it shows the server as not writable.
+    pub(super) read_only: Option<Observation>,
+    /// The server refused connections, or another server has its address, so no action is sent there.
+    pub(super) down: bool,
+    /// This executor fenced the server directly, and has seen nothing since that undoes the fence.
+    pub(super) fenced: bool,
+    /// The server was writable when this recovery fenced it.
+    pub(super) was_writable: bool,
+}
+
 impl Machine {
     /// Handles a probe of the old primary. Before a candidate is chosen, it is fenced only if it has lost transactions.
     /// After that, it is fenced every time it comes back writable.
@@ -27,10 +45,10 @@ impl Machine {
         if self.was_before_fence(&seen) {
             return;
         }
-        self.old_refused = false;
+        self.old.down = false;
         // A replica that lost data counts again once the old primary's set is covered. That no longer holds if a chosen
         // server was writable, because the old primary lacks the commits made there.
-        if !self.members.values().any(|member| member.opened) {
+        if !self.members.values().any(|member| member.changes.opened) {
             self.members
                 .values_mut()
                 .filter_map(|member| member.forgot.as_mut())
@@ -40,38 +58,38 @@ impl Machine {
         // A hung server may execute half of a fence when it resumes. With only `offline_mode` on it is not writable,
         // but commits in progress continue, so it still needs fencing.
         let (open, closed, began) = (seen.settings.writable(), seen.settings.closed(), seen.began());
-        self.shortage.old = Some(&seen).filter(|_| !open && began >= self.first_sign).cloned();
-        self.old_lives = Some(seen).filter(|_| open);
+        self.old.read_only = Some(&seen).filter(|_| !open && began >= self.clock.first_sign).cloned();
+        self.old.writable = Some(seen).filter(|_| open);
         let promoting = matches!(self.stage, Stage::Promote | Stage::Route | Stage::Complete);
         if !closed && (promoting || self.may_still_fence() || self.old_lacks_some()) {
-            self.old_fenced = false;
+            self.old.fenced = false;
             self.fence_old(gate, effects);
-        } else if self.old_lives.is_some() && self.stage == Stage::Fence {
-            self.old_fenced = false;
+        } else if self.old.writable.is_some() && self.stage == Stage::Fence {
+            self.old.fenced = false;
         }
     }
 
     /// Checks whether a probe of the old primary is stale: it started before the fence, or a switchover's write block,
     /// was confirmed.
     fn was_before_fence(&self, seen: &Observation) -> bool {
-        let closed = self.old_fenced || self.record.cause.hands_over();
+        let closed = self.old.fenced || self.record.cause.hands_over();
         let fenced_at = self.force.as_ref().and_then(|force| force.fenced_at).filter(|_| closed);
         fenced_at.is_some_and(|fenced_at| seen.at.0.saturating_sub(seen.took_ms) <= fenced_at.0)
     }
 
     /// Records that another server now has the old primary's address, so that no action is sent there.
     pub(super) fn old_displaced(&mut self) {
-        (self.old_refused, self.old_lives, self.shortage.old) = (true, None, None);
-        if let Some(reopen) = &mut self.reopen {
+        (self.old.down, self.old.writable, self.old.read_only) = (true, None, None);
+        if let Some(reopen) = &mut self.reopen.attempt {
             reopen.gone = true;
         }
     }
 
     pub(super) fn fence_old(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let due = !self.old_refused && !self.old_fenced && !self.has_handed_over();
+        let due = !self.old.down && !self.old.fenced && !self.has_handed_over();
         if due && self.policy.failover.old_primary != OldPrimary::Leave {
             let old = self.record.old_primary.clone();
-            self.old_woke |= self.old_lives.is_some();
+            self.old.was_writable |= self.old.writable.is_some();
             self.act(gate, &old, Action::Fence, ACTION_MS, effects);
         }
     }
@@ -83,9 +101,9 @@ impl Machine {
             return;
         }
         if *action == Action::Fence {
-            self.old_fenced = result.is_ok();
+            self.old.fenced = result.is_ok();
             if let Some(closed) = result.as_deref().ok().filter(|seen| !seen.settings.writable()) {
-                (self.old_lives, self.shortage.old) = (None, Some(closed.clone()));
+                (self.old.writable, self.old.read_only) = (None, Some(closed.clone()));
             }
         }
         if self.stage == Stage::Reopen {
@@ -101,7 +119,7 @@ impl Machine {
         let error = result.as_ref().err().map(ToString::to_string);
         let Some(force) = &mut self.force else { return };
         if error.is_some() {
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
         }
         force.error = error;
         let seen = result.ok();
@@ -113,7 +131,7 @@ impl Machine {
         if let Some(seen) = seen {
             force.fenced_at = matches!(action, Action::Fence | Action::BlockWrites).then_some(seen.at);
             force.after = Some(*seen);
-            self.old_lives = None;
+            self.old.writable = None;
         }
     }
 
@@ -125,9 +143,9 @@ impl Machine {
     pub(super) fn old_known(&self) -> (Option<&Observation>, bool) {
         let copied = self.durability.lossless && self.fenced();
         match &self.force {
-            None => (self.old.as_ref(), self.durability.lossless),
+            None => (self.old.before_failure.as_ref(), self.durability.lossless),
             Some(force) if copied => (force.before.as_ref(), true),
-            Some(force) => (force.after.as_ref().or(self.old.as_ref()), self.old_fenced),
+            Some(force) => (force.after.as_ref().or(self.old.before_failure.as_ref()), self.old.fenced),
         }
     }
 
@@ -152,7 +170,7 @@ impl Machine {
     /// Checks whether the old primary came back during fencing without some transactions that it had. Its clients would
     /// not see commits that were confirmed to them.
     pub(super) fn old_lacks_some(&self) -> bool {
-        let back = self.old_lives.as_ref().or(self.shortage.old.as_ref());
+        let back = self.old.writable.as_ref().or(self.old.read_only.as_ref());
         self.stage == Stage::Fence && self.force.is_none() && back.is_some_and(|old| !self.is_whole(old))
     }
 
@@ -162,6 +180,6 @@ impl Machine {
         let comparable = |old: &&Observation| old.identity.version.flavor == Flavor::MySql;
         let mut replicas = self.members.values().filter_map(|member| member.seen.as_ref());
         let has = |old: &&Observation| replicas.all(|seen| old.executed.contains(&seen.total()));
-        self.shortage.old.as_ref().filter(comparable).filter(has)
+        self.old.read_only.as_ref().filter(comparable).filter(has)
     }
 }

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     id::ServerAddr,
     rules::{Rule, holds},
+    time::Mono,
 };
 
 /// Time for which the final write of the record is retried, in milliseconds.
@@ -31,9 +32,20 @@ impl Recovery {
     }
 }
 
+/// The executor's knowledge of the persisted record, which lags behind the record in memory.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Persisted {
+    /// New primary named in the persisted record.
+    pub(super) choice: Option<ServerAddr>,
+    /// The persisted record may state that the old primary is fenced or dead.
+    pub(super) old_fenced_or_dead: bool,
+    /// Time at which to persist the record again, for example after a failed write.
+    pub(super) retry_at: Option<Mono>,
+}
+
 impl Machine {
     pub(super) fn begin(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        self.closed_stored = self.record.stored().closed;
+        self.persisted.old_fenced_or_dead = self.record.stored().closed;
         effects.push(Effect::Begin);
         if !holds(Rule::IntentFirst) {
             self.enter_fencing(gate, effects);
@@ -70,13 +82,13 @@ impl Machine {
     pub(super) fn on_saved(&mut self, gate: Gate, stored: Stored, done: bool) {
         // Retry the final write too: a record that stays unfinished would be resumed by the next executor that reads
         // it.
-        let closing = self.stage == Stage::Done && gate.now.since_ms(self.stage_since) < CLOSE_MS;
+        let closing = self.stage == Stage::Done && gate.now.since_ms(self.clock.stage_since) < CLOSE_MS;
         // A failed write may or may not have been applied, so either version of the record may be the persisted one.
-        self.closed_stored = stored.closed || self.closed_stored && !done;
+        self.persisted.old_fenced_or_dead = stored.closed || self.persisted.old_fenced_or_dead && !done;
         if done {
-            self.saved_choice = stored.choice;
+            self.persisted.choice = stored.choice;
         } else if self.stage != Stage::Done || closing {
-            self.save_again_at = Some(gate.now.plus_ms(RETRY_MS));
+            self.persisted.retry_at = Some(gate.now.plus_ms(RETRY_MS));
         }
     }
 }

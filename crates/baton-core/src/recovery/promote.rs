@@ -9,11 +9,13 @@ use super::{
     member::{FAILURES_MAX, Member},
 };
 use crate::{
+    candidate::CatchUp,
     durability::source_side_on,
     id::ServerAddr,
     observation::{Channel, Observation},
     rules::{Rule, holds},
     step::{Action, ActionError},
+    time::Mono,
 };
 
 /// Duration of one wait for the applier, in milliseconds. Progress is checked after each wait.
@@ -27,10 +29,22 @@ pub(super) const EPOCH_WAIT_MS: u64 = 1500;
 /// and an unresponsive one cannot be fenced at all.
 const FENCE_MS: u64 = 100;
 
+/// State of the promotion of the chosen server.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Promotion {
+    pub(super) step: Winner,
+    /// Set while the chosen server must first fetch transactions from another replica.
+    pub(super) catch_up: Option<CatchUp>,
+    /// Server whose promotion lock a switchover took before blocking writes, and the time until which that lock is
+    /// usable.
+    pub(super) early_lock: Option<(ServerAddr, Mono)>,
+}
+
 /// Next step in the promotion of the chosen server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Winner {
     /// Apply the relay log.
+    #[default]
     Drain,
     /// Take the promotion lock.
     Claim,
@@ -45,7 +59,7 @@ pub(super) enum Winner {
 impl Machine {
     pub(super) fn enter_promotion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         self.enter(Stage::Promote, Phase::Promoting, gate);
-        self.winner = Winner::Drain;
+        self.promotion.step = Winner::Drain;
         effects.push(Effect::Save);
         if !holds(Rule::RouteLast) {
             effects.push(Effect::Route(self.record.new_primary.clone()));
@@ -63,7 +77,7 @@ impl Machine {
         let Some(winner) = self.record.new_primary.clone() else {
             return;
         };
-        if self.busy.contains_key(&winner) || gate.now < self.retry_at {
+        if self.in_flight.contains_key(&winner) || gate.now < self.clock.retry_at {
             return;
         }
         if let Some((action, budget_ms)) = self.next_for_winner(&winner, gate) {
@@ -74,11 +88,11 @@ impl Machine {
     fn next_for_winner(&mut self, winner: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
         // If the chosen server restarted in the meantime, it may have received and acknowledged more transactions.
         // Apply them first.
-        if self.winner == Winner::Unfence && !self.drained(winner) && holds(Rule::DrainFirst) {
-            self.winner = Winner::Drain;
+        if self.promotion.step == Winner::Unfence && !self.drained(winner) && holds(Rule::DrainFirst) {
+            self.promotion.step = Winner::Drain;
         }
-        if self.winner == Winner::Drain {
-            if gate.now.since_ms(self.progress_at) >= DRAIN_STUCK_MS && self.has_substitute(winner) {
+        if self.promotion.step == Winner::Drain {
+            if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS && self.has_substitute(winner) {
                 // The server is alive and would get stuck again, so it gets no second chance.
                 self.members.entry(winner.clone()).and_modify(|member| member.spared = true);
                 self.reject_winner(gate, "it makes no progress with what it received");
@@ -87,13 +101,13 @@ impl Machine {
             if let Some(step) = self.drain(winner, gate).filter(|_| holds(Rule::DrainFirst)) {
                 return Some(step);
             }
-            self.winner = if self.take_claim(winner, gate.now) { self.after_claim() } else { Winner::Claim };
+            self.promotion.step = if self.take_claim(winner, gate.now) { self.after_claim() } else { Winner::Claim };
         }
         let sure_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
         if sure_ms < MARGIN_MS {
             return None;
         }
-        match self.winner {
+        match self.promotion.step {
             Winner::Drain => None,
             Winner::Claim => {
                 Some((Action::Claim { epoch: self.record.epoch, valid_ms: sure_ms }, ACTION_MS.min(sure_ms)))
@@ -101,7 +115,7 @@ impl Machine {
             Winner::SemiSync => Some((self.source_side_on(), ACTION_MS.min(sure_ms))),
             // The epoch row is the server's first transaction of its own, so the record must name the server first.
             // Otherwise the next leader would treat that row, and all client writes after it, as errant.
-            Winner::Epoch if self.saved_choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => None,
+            Winner::Epoch if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => None,
             Winner::Epoch => Some((
                 Action::WriteEpoch {
                     epoch: self.record.epoch,
@@ -114,9 +128,9 @@ impl Machine {
             // it, it could accept their writes and serve stale reads.
             Winner::Unfence if self.still_routed(gate) && holds(Rule::WithdrawFirst) => None,
             Winner::Unfence => {
-                let fencing = self.busy.contains_key(&self.record.old_primary);
+                let fencing = self.in_flight.contains_key(&self.record.old_primary);
                 let patience_ms = if self.record.wait_count > 0 { FENCE_MS } else { MARGIN_MS };
-                let fence_gave_up = gate.now.since_ms(self.stage_since) >= patience_ms;
+                let fence_gave_up = gate.now.since_ms(self.clock.stage_since) >= patience_ms;
                 (!fencing || fence_gave_up).then_some((Action::Unfence, ACTION_MS.min(sure_ms)))
             }
         }
@@ -144,7 +158,7 @@ impl Machine {
     fn equals(&self, winner: &ServerAddr) -> impl Iterator<Item = &Observation> {
         let wanted = self.fenced_member(winner).map(Observation::total);
         let eligible = self.record.candidates.iter().filter(|judged| judged.verdict == Verdict::Eligible);
-        let others = eligible.filter(|judged| !self.rejected.contains_key(&judged.server));
+        let others = eligible.filter(|judged| !self.selection.rejected.contains_key(&judged.server));
         let others = others.filter_map(|judged| self.fenced_member(&judged.server));
         others.filter(move |seen| wanted.as_ref().is_some_and(|wanted| seen.total().contains(wanted)))
     }
@@ -161,7 +175,7 @@ impl Machine {
         if seen.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_none()) {
             return Some((Action::StartApplier, ACTION_MS));
         }
-        if gate.now.since_ms(self.progress_at) >= DRAIN_STUCK_MS {
+        if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS {
             self.waits_for(server, gate);
         }
         let set = seen.total();
@@ -178,7 +192,7 @@ impl Machine {
         if self.record.message != message && (chosen || self.record.message.is_empty()) {
             self.record.message = message;
             if chosen {
-                self.save_again_at.get_or_insert(gate.now);
+                self.persisted.retry_at.get_or_insert(gate.now);
             }
         }
     }
@@ -194,7 +208,7 @@ impl Machine {
             // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
             // promotion lock has already ended the sessions of lower epochs.
             (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) if self.is_due(action) => {
-                self.winner = Winner::Unfence;
+                self.promotion.step = Winner::Unfence;
             }
             (_, Some(error)) => self.winner_failed(gate, action, error),
         }
@@ -204,29 +218,29 @@ impl Machine {
     /// enabling semi-sync and writing the epoch.
     fn is_due(&self, action: &Action) -> bool {
         match action {
-            Action::Claim { .. } => self.winner == Winner::Claim,
+            Action::Claim { .. } => self.promotion.step == Winner::Claim,
             Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
-                self.winner == Winner::SemiSync
+                self.promotion.step == Winner::SemiSync
             }
-            Action::WriteEpoch { .. } => self.winner == Winner::Epoch,
+            Action::WriteEpoch { .. } => self.promotion.step == Winner::Epoch,
             _ => true,
         }
     }
 
     fn winner_done(&mut self, gate: Gate, action: &Action) {
-        self.winner =
+        self.promotion.step =
             match action {
                 Action::Claim { .. } => self.after_claim(),
                 Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
                     if holds(Rule::EpochFirst) { Winner::Epoch } else { Winner::Unfence }
                 }
                 Action::WriteEpoch { .. } => Winner::Unfence,
-                _ => self.winner,
+                _ => self.promotion.step,
             };
         if *action == Action::Unfence {
             self.record.timings.writable = Some(self.elapsed(gate));
             self.enter(Stage::Route, Phase::Promoting, gate);
-        } else if self.winner == Winner::Drain
+        } else if self.promotion.step == Winner::Drain
             && let Some(code) =
                 self.record.new_primary.as_ref().and_then(|winner| self.stuck(self.members.get(winner)?))
         {
@@ -247,7 +261,7 @@ impl Machine {
         };
         if self.record.message.is_empty() {
             // Persist only the first error. Later ones differ only in their timing.
-            self.save_again_at.get_or_insert(gate.now);
+            self.persisted.retry_at.get_or_insert(gate.now);
         }
         self.record.message = format!("promotion of {winner}: {error}");
         let failures = self.members.get(&winner).map_or(0, |member| member.failures);
@@ -266,16 +280,16 @@ impl Machine {
             self.reject_winner(gate, &error.to_string());
             return;
         }
-        if self.winner != Winner::Drain {
-            self.winner = Winner::Claim;
+        if self.promotion.step != Winner::Drain {
+            self.promotion.step = Winner::Claim;
         }
-        self.retry_at = gate.now.plus_ms(RETRY_MS / 3);
+        self.clock.retry_at = gate.now.plus_ms(RETRY_MS / 3);
     }
 
     /// Excludes the chosen server and returns to the fencing stage.
     pub(super) fn reject_winner(&mut self, gate: Gate, reason: &str) {
         if let Some(winner) = self.record.new_primary.clone() {
-            self.rejected.insert(winner, format!("it failed while it was promoted: {reason}"));
+            self.selection.rejected.insert(winner, format!("it failed while it was promoted: {reason}"));
         }
         self.back_to_fence(gate);
         self.members.values_mut().for_each(Member::begin_anew);

@@ -81,7 +81,7 @@ impl Machine {
         for _ in 0..self.record.moves_max() {
             let Some((was, now)) = self.record.moved(snapshot, policy) else { return };
             // Wait for the action in flight to the old primary's former address.
-            if was == self.record.old_primary && self.busy.contains_key(&was) {
+            if was == self.record.old_primary && self.in_flight.contains_key(&was) {
                 return;
             }
             let both = [&was, &now];
@@ -92,7 +92,7 @@ impl Machine {
                 continue;
             }
             self.swap(&was, &now);
-            self.left.insert(was);
+            self.former_addrs.insert(was);
             self.policy = policy.clone();
             if has_part && now != self.record.old_primary {
                 // The restarted replica must be stopped again, and may be the semi-sync replica that the new primary
@@ -106,7 +106,7 @@ impl Machine {
         self.record.swap(was, now);
         self.durability = self.record.durability();
         rename(&mut self.members, was, now);
-        rename(&mut self.rejected, was, now);
+        rename(&mut self.selection.rejected, was, now);
         // The stored probe may be of another server that responded at the former address.
         let known = self.record.server_uuids.get(now);
         let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
@@ -118,20 +118,20 @@ impl Machine {
             }
         }
         if self.record.old_primary == *now {
-            self.old_fenced = false;
+            self.old.fenced = false;
         }
-        if let Some(catch_up) = &mut self.catch_up {
+        if let Some(catch_up) = &mut self.promotion.catch_up {
             catch_up.from = swapped(&catch_up.from, was, now);
         }
-        if let Some(kept) = &mut self.kept {
+        if let Some(kept) = &mut self.reopen.membership {
             kept.source = swapped(&kept.source, was, now);
             kept.ackers = kept.ackers.iter().map(|addr| swapped(addr, was, now)).collect();
         }
         // The restart released any promotion lock. The choice must be persisted again with the new address, because the
         // next executor knows it only from the record.
-        (self.claimed, self.saved_choice) = (None, None);
+        (self.promotion.early_lock, self.persisted.choice) = (None, None);
         if self.stage != Stage::Begin {
-            self.save_again_at.get_or_insert(self.stage_since);
+            self.persisted.retry_at.get_or_insert(self.clock.stage_since);
         }
     }
 }

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     gtid::GtidSet,
     id::ServerAddr,
+    membership::Membership,
     observation::{Channel, Observation, Receiver},
     pods::misses,
     rules::{Rule, holds},
@@ -26,6 +27,17 @@ use crate::{
 const REOPEN_MS: u64 = 30_000;
 /// Time without a response after which a primary that had come back is presumed dead again, in milliseconds.
 const SILENCE_MS: u64 = 3000;
+
+/// Inputs and progress of making the old primary writable again.
+#[derive(Debug, Clone)]
+pub(super) struct Reopening {
+    /// Set once the `Reopen` stage has been entered.
+    pub(super) attempt: Option<Reopen>,
+    /// Persisted semi-sync membership of the primary, if Baton manages semi-sync.
+    pub(super) membership: Option<Membership>,
+    /// Reason why the read-only primary must not be made writable again.
+    pub(super) objection: Option<String>,
+}
 
 /// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
 #[derive(Debug, Clone)]
@@ -62,8 +74,8 @@ impl Machine {
     /// primary that was presumed dead, came back and was fenced qualifies only if it has every transaction of the
     /// replicas.
     pub(super) fn old_must_be_reopened(&self) -> bool {
-        let fenced = |old: &Observation| self.old_woke || old.settings.offline_mode;
-        let woke = || !self.old_refused && self.old_lacks_nothing().is_some_and(fenced);
+        let fenced = |old: &Observation| self.old.was_writable || old.settings.offline_mode;
+        let woke = || !self.old.down && self.old_lacks_nothing().is_some_and(fenced);
         self.force.as_ref().map_or_else(woke, |force| force.touched)
     }
 
@@ -85,17 +97,17 @@ impl Machine {
             self.record.timings.fenced = None;
         }
         // A previous executor may already have made the primary writable.
-        let seen = self.old_lives.clone().filter(|_| reopens);
+        let seen = self.old.writable.clone().filter(|_| reopens);
         let done = BTreeSet::new();
         let (step, error, silent_since, gone, told) = (Step::Open, None, None, false, false);
-        self.reopen = Some(Reopen { phase, step, seen, error, silent_since, gone, told, done });
+        self.reopen.attempt = Some(Reopen { phase, step, seen, error, silent_since, gone, told, done });
         if reopens {
             let due: Vec<_> = self.members.keys().filter(|addr| self.next_start(addr).is_some()).cloned().collect();
             for (addr, member) in &mut self.members {
-                member.held |= due.contains(addr);
+                member.changes.held |= due.contains(addr);
             }
         }
-        self.old_fenced = false;
+        self.old.fenced = false;
         effects.push(Effect::Save);
     }
 
@@ -109,9 +121,10 @@ impl Machine {
         if seen.channels.iter().any(|channel| channel.receiver == Receiver::Stopped && !self.is_fed(channel)) {
             return None;
         }
-        let was =
-            |action: &Action| self.reopen.as_ref().is_some_and(|it| it.done.contains(&(addr.clone(), action.name())));
-        let listed = self.kept.as_ref().map(|kept| kept.ackers.contains(addr));
+        let was = |action: &Action| {
+            self.reopen.attempt.as_ref().is_some_and(|it| it.done.contains(&(addr.clone(), action.name())))
+        };
+        let listed = self.reopen.membership.as_ref().map(|kept| kept.ackers.contains(addr));
         let wish = match listed {
             Some(true) => !seen.semi_sync.replica_active,
             Some(false) => seen.semi_sync.replica_enabled == Some(true),
@@ -133,7 +146,7 @@ impl Machine {
     fn is_fed(&self, channel: &Channel) -> bool {
         let (uuid, source) = (channel.source_uuid.as_ref(), channel.source.as_ref());
         let others = uuid.is_some_and(|uuid| self.record.server_uuids.values().any(|known| known == uuid));
-        let reported = self.old.as_ref().and_then(|old| old.identity.reported.as_ref());
+        let reported = self.old.before_failure.as_ref().and_then(|old| old.identity.reported.as_ref());
         let named = source.is_some() && (source == Some(&self.record.old_primary) || source == reported);
         uuid.is_some() && uuid == self.record.old_primary_uuid.as_ref() || !others && named
     }
@@ -151,12 +164,12 @@ impl Machine {
     /// Checks a new probe of any server for a reason not to make the primary writable, and records the first such
     /// reason.
     pub(super) fn object(&mut self, server: &ServerAddr, seen: &Observation) {
-        let Some(reopen) = self.reopen.as_ref().filter(|_| self.record.cause.reopens()) else { return };
+        let Some(reopen) = self.reopen.attempt.as_ref().filter(|_| self.record.cause.reopens()) else { return };
         // From the epoch write on, replicas may have transactions that the last probe of the primary does not show.
         if !matches!(reopen.step, Step::Open | Step::Claim | Step::SemiSync) {
             return;
         }
-        let primary = reopen.seen.as_ref().or(self.old.as_ref());
+        let primary = reopen.seen.as_ref().or(self.old.before_failure.as_ref());
         // After an earlier attempt at the epoch write, a semi-sync replica may have that row while the primary still
         // waits for the ACK. Ignore the primary's own transactions then.
         let waits = |primary: &Observation, set: GtidSet| match reopen.told {
@@ -170,18 +183,18 @@ impl Machine {
             false if seen.settings.writable() => Some(format!("{server} accepts writes by now")),
             false => (!lacking.is_empty()).then(|| format!("{server} has transactions that it lacks ({lacking})")),
         };
-        self.objection = self.objection.take().or(objection);
+        self.reopen.objection = self.reopen.objection.take().or(objection);
     }
 
     pub(super) fn advance_reopening(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let Some(reopen) = self.reopen.clone() else { return };
+        let Some(reopen) = self.reopen.attempt.clone() else { return };
         let old = self.record.old_primary.clone();
         let opened = reopen.seen.as_ref().is_some_and(|seen| seen.settings.writable());
         let silent = reopen.silent_since.is_some_and(|since| gate.now.since_ms(since) >= SILENCE_MS);
         let silent = silent && self.force.is_none() && !self.record.cause.reopens();
         let dead = reopen.gone || silent || self.force.as_ref().is_some_and(|force| force.dead);
         let died = dead && (self.force.is_none() || self.record.cause.hands_over());
-        if gate.now.since_ms(self.stage_since) >= REOPEN_MS || died {
+        if gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS || died {
             let error = reopen.error.unwrap_or_else(|| "it does not answer".to_owned());
             let left = format!("{old} may be left fenced: {error}");
             let begun = std::mem::take(&mut self.record.message);
@@ -189,23 +202,24 @@ impl Machine {
             self.enter_restoring(Phase::Failed, gate, effects);
             return;
         }
-        if let Some(objection) = self.objection.clone().filter(|_| !opened && !self.busy.contains_key(&old)) {
+        if let Some(objection) = self.reopen.objection.clone().filter(|_| !opened && !self.in_flight.contains_key(&old))
+        {
             self.record.message = objection;
             for member in self.members.values_mut() {
-                member.held = false;
+                member.changes.held = false;
             }
             self.enter_restoring(Phase::Failed, gate, effects);
             return;
         }
         let sure_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
-        if self.moves_away() || gate.now < self.retry_at || sure_ms < MARGIN_MS {
+        if self.moves_away() || gate.now < self.clock.retry_at || sure_ms < MARGIN_MS {
             return;
         }
         if reopen.step != Step::Open && !opened {
             // Replicas can connect only now that `offline_mode` is off. The epoch write may need their ACKs.
             self.start_held(gate, effects);
         }
-        if self.busy.contains_key(&old) {
+        if self.in_flight.contains_key(&old) {
             return;
         }
         if opened {
@@ -214,11 +228,11 @@ impl Machine {
         }
         // Wait until the persisted record no longer states that the old primary is fenced or dead. A next executor that
         // cannot reach it would rely on that and promote a second writable server.
-        let believed = self.closed_stored && holds(Rule::TakenBackFirst);
+        let believed = self.persisted.old_fenced_or_dead && holds(Rule::TakenBackFirst);
         if reopen.step == Step::Claim && believed && !self.record.cause.reopens() {
             return;
         }
-        if let Some(known) = self.reopen.as_mut().filter(|known| known.step == Step::Epoch) {
+        if let Some(known) = self.reopen.attempt.as_mut().filter(|known| known.step == Step::Epoch) {
             known.told = true;
         }
         let (action, budget_ms) = match reopen.step {
@@ -247,9 +261,9 @@ impl Machine {
         seen: Option<&Observation>,
         error: Option<&ActionError>,
     ) {
-        let kept = self.kept.is_some() && seen.is_some_and(|seen| seen.semi_sync.source.is_some());
+        let kept = self.reopen.membership.is_some() && seen.is_some_and(|seen| seen.semi_sync.source.is_some());
         let waits = self.record.wait_count > 0 || kept;
-        let Some(reopen) = &mut self.reopen else { return };
+        let Some(reopen) = &mut self.reopen.attempt else { return };
         reopen.step = match (action, error) {
             (Action::SetReadOnly, None) => Step::Claim,
             (Action::Claim { .. }, None) if waits => Step::SemiSync,
@@ -269,13 +283,13 @@ impl Machine {
         if let Some(error) = error {
             reopen.gone = error.found_no_process();
             reopen.error = Some(error.to_string());
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
         }
     }
 
     /// Returns the action that enables the source side of semi-sync on the primary.
     fn waits(&self) -> Action {
-        match &self.kept {
+        match &self.reopen.membership {
             Some(kept) => Action::LosslessSemiSync { acks: kept.acks, on: true },
             None => Action::SemiSyncSource { on: true, wait_count: self.record.wait_count },
         }
@@ -321,11 +335,11 @@ mod tests {
             let (phase, done) = (Phase::Failed, BTreeSet::new());
             let (step, seen, error, silent_since, gone) = (Step::Claim, None, None, None, false);
             let reopen = Reopen { phase, step, seen, error, silent_since, gone, told, done };
-            (machine.reopen, machine.objection) = (Some(reopen), None);
+            (machine.reopen.attempt, machine.reopen.objection) = (Some(reopen), None);
             let mut seen = snapshot.last(&addr("r1")).cloned().unwrap();
             seen.executed = seen.executed.union(&transactions(number, last));
             machine.object(&addr("r1"), &seen);
-            machine.objection.is_some()
+            machine.reopen.objection.is_some()
         };
         assert!(objects(false, 1, 101) && !objects(true, 1, 101), "the primary's own");
         assert!(objects(true, 3, 1), "another one's");

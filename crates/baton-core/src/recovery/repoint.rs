@@ -44,7 +44,7 @@ impl Machine {
         let Some(member) = self.members.get(addr) else {
             return;
         };
-        let due = !member.follows && member.failures < FAILURES_MAX && !self.busy.contains_key(addr);
+        let due = !member.link.follows && member.failures < FAILURES_MAX && !self.in_flight.contains_key(addr);
         if !due {
             return;
         }
@@ -52,7 +52,7 @@ impl Machine {
         if self.members.get(&winner).is_none_or(|winner| winner.seen.is_none()) {
             return;
         }
-        if !member.stopped {
+        if !member.link.stopped {
             self.act(gate, addr, Action::StopReceiver, ACTION_MS, effects);
             return;
         }
@@ -68,7 +68,7 @@ impl Machine {
         let acks = self.acknowledges(addr);
         let undrained = member.seen.as_ref().is_some_and(Observation::moves_undrained);
         let waits = member.seen.as_ref().filter(|seen| source_side_on(seen)).map(source_side_off);
-        let reopen = member.fenced.then_some(Action::SetReadOnly);
+        let reopen = member.changes.fenced.then_some(Action::SetReadOnly);
         let drain = if undrained { None } else { self.drain(addr, gate) };
         let (action, budget_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
             (Some(step), _) => step,

@@ -1,7 +1,7 @@
 //! Routing of clients: away from the old primary, then to the new primary, or back after an abort.
 
 use super::machine::{Effect, Gate, Machine, RETRY_MS, Stage};
-use crate::id::ServerAddr;
+use crate::{id::ServerAddr, time::Mono};
 
 /// Time for which the rest of the failover waits for routing, in milliseconds. Routing never succeeds if the operator
 /// lacks the permission.
@@ -10,11 +10,34 @@ const ROUTE_MS: u64 = 3000;
 /// primary because the operator lacks the permission to change routing.
 const WITHDRAW_MS: u64 = 3000;
 
+/// State of routing. At most one request is in flight.
+#[derive(Debug, Clone)]
+pub(super) struct Routing {
+    /// A routing request awaits its result.
+    pub(super) in_flight: bool,
+    /// Earliest time of the next routing attempt.
+    pub(super) retry_at: Mono,
+    /// The old primary has been removed from routing. Remains set when clients are routed to a server again.
+    withdrawn: bool,
+    /// The recovery was aborted, and clients are routed to the old primary again.
+    restored: bool,
+}
+
+impl Routing {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { in_flight: false, retry_at: now, withdrawn: false, restored: false }
+    }
+}
+
 impl Machine {
     /// Removes the old primary from routing, unless a switchover has not blocked its writes yet.
     pub(super) fn withdraw(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if !self.withdrawn && !self.routing && gate.now >= self.route_at && !self.still_serves() {
-            self.routing = true;
+        if !self.routing.withdrawn
+            && !self.routing.in_flight
+            && gate.now >= self.routing.retry_at
+            && !self.still_serves()
+        {
+            self.routing.in_flight = true;
             effects.push(Effect::Route(None));
         }
     }
@@ -22,12 +45,12 @@ impl Machine {
     /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
     /// fenced (safety.md, "Failing over", 6).
     pub(super) fn led_away(&self) -> bool {
-        self.withdrawn || self.stage == Stage::Complete
+        self.routing.withdrawn || self.stage == Stage::Complete
     }
 
     /// Checks whether clients may still be routed to the old primary, and the wait for its removal has not timed out.
     pub(super) fn still_routed(&self, gate: Gate) -> bool {
-        !self.withdrawn && gate.now.since_ms(self.stage_since) < WITHDRAW_MS
+        !self.routing.withdrawn && gate.now.since_ms(self.clock.stage_since) < WITHDRAW_MS
     }
 
     /// Routes writes to the new primary, and retries until that succeeds.
@@ -35,8 +58,8 @@ impl Machine {
         // After a takeover the machine reenters the routing stage, and routes again even if the record has a routing
         // time.
         let due = self.stage == Stage::Route || self.record.timings.routed.is_none();
-        if due && !self.routing && gate.now >= self.route_at {
-            self.routing = true;
+        if due && !self.routing.in_flight && gate.now >= self.routing.retry_at {
+            self.routing.in_flight = true;
             effects.push(Effect::Route(self.record.new_primary.clone()));
         }
     }
@@ -48,10 +71,10 @@ impl Machine {
         result: Result<(), String>,
         effects: &mut Vec<Effect>,
     ) {
-        self.routing = false;
+        self.routing.in_flight = false;
         match (target, result) {
-            (None, Ok(())) => self.withdrawn = true,
-            (None, Err(_)) => self.route_at = gate.now.plus_ms(RETRY_MS),
+            (None, Ok(())) => self.routing.withdrawn = true,
+            (None, Err(_)) => self.routing.retry_at = gate.now.plus_ms(RETRY_MS),
             (Some(_), Ok(())) if matches!(self.stage, Stage::Route | Stage::Complete) => {
                 // An executor that takes over routes again. Keep the time of the first success.
                 let routed = self.elapsed(gate);
@@ -62,12 +85,14 @@ impl Machine {
             }
             (Some(_), Ok(())) => {}
             // Routing is still retried during completion. The other replicas and the next failover do not wait for it.
-            (Some(_), Err(_)) if self.stage == Stage::Route && gate.now.since_ms(self.stage_since) >= ROUTE_MS => {
+            (Some(_), Err(_))
+                if self.stage == Stage::Route && gate.now.since_ms(self.clock.stage_since) >= ROUTE_MS =>
+            {
                 self.enter_completing(gate, effects);
             }
             (Some(_), Err(reason)) => {
                 self.record.message = format!("routing: {reason}");
-                self.route_at = gate.now.plus_ms(RETRY_MS);
+                self.routing.retry_at = gate.now.plus_ms(RETRY_MS);
             }
         }
     }
@@ -75,11 +100,16 @@ impl Machine {
     /// Routes clients back to the old primary as soon as it is writable, because a hung replica can delay the rest of
     /// the rollback for seconds.
     pub(super) fn lead_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let opened = || self.reopen.as_ref().and_then(|reopen| reopen.seen.as_ref());
-        let lives = self.old_lives.as_ref().filter(|old| self.is_whole(old));
+        let opened = || self.reopen.attempt.as_ref().and_then(|reopen| reopen.seen.as_ref());
+        let lives = self.old.writable.as_ref().filter(|old| self.is_whole(old));
         let open = lives.or_else(opened).is_some_and(|seen| seen.settings.writable());
-        if open && self.objection.is_none() && !self.led_back && !self.routing && gate.now >= self.route_at {
-            self.routing = true;
+        if open
+            && self.reopen.objection.is_none()
+            && !self.routing.restored
+            && !self.routing.in_flight
+            && gate.now >= self.routing.retry_at
+        {
+            self.routing.in_flight = true;
             effects.push(Effect::Route(Some(self.record.old_primary.clone())));
         }
     }
@@ -92,9 +122,9 @@ impl Machine {
     /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
     /// reason for the abort.
     pub(super) fn on_led_back(&mut self, gate: Gate, done: bool) {
-        (self.routing, self.led_back) = (false, done);
+        (self.routing.in_flight, self.routing.restored) = (false, done);
         if !done {
-            self.route_at = gate.now.plus_ms(RETRY_MS);
+            self.routing.retry_at = gate.now.plus_ms(RETRY_MS);
         }
     }
 }

@@ -34,20 +34,21 @@ const STOP_MS: u64 = 3000;
 const NAMED_LEN_MAX: usize = 1000;
 const REASON: &str = "its replication is filtered, and it sends no semi-sync ACKs";
 
-/// State of the wait for more semi-sync replicas.
+/// State that candidate selection keeps between attempts.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Shortage {
-    /// Latest probe of the old primary since the recovery began, if it shows the server as not writable.
-    pub(super) old: Option<Observation>,
-    /// Number of stopped replicas at the last unsuccessful selection, and the time of the next attempt.
-    pub(super) tried: Option<(usize, Mono)>,
+pub(super) struct Selection {
+    /// Servers whose promotion failed, with the reason.
+    pub(super) rejected: BTreeMap<ServerAddr, String>,
+    /// Set while too few semi-sync replicas remain. Holds the number of stopped replicas at the last selection, and the
+    /// time of the next one.
+    pub(super) retry: Option<(usize, Mono)>,
 }
 
-impl Shortage {
+impl Selection {
     /// Checks whether to run candidate selection: it has not failed yet, the number of stopped replicas has changed, or
     /// the retry time has come.
     pub(super) fn choice_due(&self, stopped: usize, now: Mono) -> bool {
-        self.tried.is_none_or(|(before, until)| stopped != before || now >= until)
+        self.retry.is_none_or(|(before, until)| stopped != before || now >= until)
     }
 }
 
@@ -56,7 +57,7 @@ impl Machine {
         self.record.phase = Phase::Choosing;
         let replicas = self.stopped();
         let unreachable =
-            |member: &Member| member.error.clone().unwrap_or_else(|| "it did not answer in time".to_owned());
+            |member: &Member| member.error_message().unwrap_or_else(|| "it did not answer in time".to_owned());
         let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
         let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
         let seen = self.chosen_before().filter_map(|addr| self.members.get(addr)?.seen.as_ref());
@@ -85,7 +86,7 @@ impl Machine {
             old_set: self.old_set(),
             replicas: &replicas,
             absent: &absent,
-            rejected: &self.rejected,
+            rejected: &self.selection.rejected,
             chosen_before: &chosen_before,
             wanted: self.wanted(gate),
             policy: &self.policy,
@@ -151,10 +152,10 @@ impl Machine {
     fn wanted(&self, gate: Gate) -> Option<&ServerAddr> {
         let wanted = self.record.candidate.as_ref()?;
         let forward = || if self.record.cause.hands_over() { self.has_begun() } else { !self.untouched() };
-        let away = || gate.now.since_ms(self.stage_since) >= RETURN_MS;
+        let away = || gate.now.since_ms(self.clock.stage_since) >= RETURN_MS;
         // Rejections are not persisted, so after a takeover an unresponsive candidate also counts as failed.
-        let silent = |member: &Member| !member.stopped && member.error.is_some();
-        let failed = self.rejected.contains_key(wanted) || self.members.get(wanted).is_some_and(silent);
+        let silent = |member: &Member| !member.link.stopped && member.error.is_some();
+        let failed = self.selection.rejected.contains_key(wanted) || self.members.get(wanted).is_some_and(silent);
         let replaced = failed && forward() && (away() || self.has_equal());
         let left = self.record.left().any(|left| left == wanted);
         (!replaced && !left).then_some(wanted)
@@ -163,18 +164,21 @@ impl Machine {
     /// Checks whether a stopped replica that was not rejected has every transaction of the chosen server.
     fn has_equal(&self) -> bool {
         let Some(set) = &self.record.promoted_set else { return false };
-        let fit = self.members.iter().filter(|(addr, member)| member.stopped && !self.rejected.contains_key(*addr));
+        let fit = self
+            .members
+            .iter()
+            .filter(|(addr, member)| member.link.stopped && !self.selection.rejected.contains_key(*addr));
         fit.filter_map(|(_, member)| member.seen.as_ref()).any(|seen| seen.total().contains(set))
     }
 
     /// Gives a second chance to each server whose promotion failed and that responds again, because it may be the only
     /// one with every transaction. Returns whether there was such a server.
     fn spare_returned(&mut self) -> bool {
-        let before = self.rejected.len();
-        for (addr, member) in self.members.iter_mut().filter(|(_, member)| member.stopped && !member.spared) {
-            member.spared = self.rejected.remove(addr).is_some();
+        let before = self.selection.rejected.len();
+        for (addr, member) in self.members.iter_mut().filter(|(_, member)| member.link.stopped && !member.spared) {
+            member.spared = self.selection.rejected.remove(addr).is_some();
         }
-        self.rejected.len() < before
+        self.selection.rejected.len() < before
     }
 
     /// Returns a message suffix that names the transactions which prevent any promotion.
@@ -207,9 +211,9 @@ impl Machine {
     /// Checks whether to keep waiting for a replica's receiver to stop, which can take a second or two. Applies only if
     /// the old primary may be alive. The failover of a dead primary waits for the fencing quorum anyway.
     fn still_stops(&self, gate: Gate, replica: &ServerAddr) -> bool {
-        let early = self.force.is_some() && gate.now.since_ms(self.stage_since) < STOP_MS;
+        let early = self.force.is_some() && gate.now.since_ms(self.clock.stage_since) < STOP_MS;
         let gone = self.durability.gone.contains(replica);
-        early && !gone && self.members.get(replica).is_some_and(|member| !member.left_old() && !member.gone)
+        early && !gone && self.members.get(replica).is_some_and(|member| !member.left_old() && !member.is_down())
     }
 
     fn somebody_stops(&self, gate: Gate) -> bool {
@@ -225,7 +229,7 @@ impl Machine {
         self.record.promoted_set = Some(chosen.set);
         self.record.lost = Some(chosen.loss);
         self.record.timings.chosen = Some(self.elapsed(gate));
-        (self.catch_up, self.shortage.tried) = (chosen.catch_up, None);
+        (self.promotion.catch_up, self.selection.retry) = (chosen.catch_up, None);
         self.record.message = String::new();
         self.enter_promotion(gate, effects);
     }
@@ -263,11 +267,11 @@ impl Machine {
             reason =
                 format!("{reason}; {old} is back, lacks nothing and refuses writes: open it, or wait for a replica");
         }
-        if self.old_lives.is_some() && self.chosen_before().next().is_some() {
+        if self.old.writable.is_some() && self.chosen_before().next().is_some() {
             self.fence_old(gate, effects);
         }
         self.mark_blocked(&reason, effects);
-        self.shortage.tried = Some((self.stopped().len(), gate.now.plus_ms(AGAIN_MS)));
+        self.selection.retry = Some((self.stopped().len(), gate.now.plus_ms(AGAIN_MS)));
         let all: Vec<_> = self.members.keys().cloned().collect();
         for addr in all {
             self.act(gate, &addr, Action::StopReceiver, ACTION_MS, effects);

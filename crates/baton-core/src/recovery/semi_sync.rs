@@ -74,8 +74,8 @@ impl Machine {
 
     fn can_follow(&self, addr: &ServerAddr, member: &Member) -> bool {
         let plugin = member.seen.as_ref().is_some_and(|seen| seen.semi_sync.replica_enabled.is_some());
-        let moves = plugin && member.stopped && member.failures < FAILURES_MAX && self.stuck(member).is_none();
-        (member.follows || moves) && self.lost_reason(addr).is_none()
+        let moves = plugin && member.link.stopped && member.failures < FAILURES_MAX && self.stuck(member).is_none();
+        (member.link.follows || moves) && self.lost_reason(addr).is_none()
     }
 
     /// Returns the semi-sync settings in the spec, limited to what the new primary's version supports.
@@ -128,7 +128,7 @@ impl Machine {
     }
 
     fn has_ackers_among(&self, there: impl Fn(&Member) -> bool) -> bool {
-        let runs = |member: &Member| (member.stopped || member.follows) && self.stuck(member).is_none();
+        let runs = |member: &Member| (member.link.stopped || member.link.follows) && self.stuck(member).is_none();
         let can = |addr: &&ServerAddr| {
             let member = self.members.get(*addr);
             member.is_some_and(|member| there(member) && runs(member)) && self.lost_reason(addr).is_none()

@@ -11,7 +11,7 @@ use super::{
     Phase,
     forced::{Force, HAND_OVER_SLICE_MS, HandOver},
     machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
-    member::Member,
+    member::{Exemption, Member},
 };
 use crate::{
     candidate::cannot_follow,
@@ -42,7 +42,7 @@ impl Machine {
         let Some(force) = self.force.as_mut().filter(|force| !force.dead && force.before.is_some()) else {
             return false;
         };
-        if !self.record.cause.hands_over() || self.old_refused || self.old_fenced {
+        if !self.record.cause.hands_over() || self.old.down || self.old.fenced {
             return false;
         }
         force.hand_over = HandOver::Prepares;
@@ -58,7 +58,7 @@ impl Machine {
         let candidate = self.record.candidate.clone().filter(|addr| self.members.contains_key(addr));
         // Skip this after a takeover: writes may already be blocked, so clients must not wait for it. On any failure
         // the old primary is made writable again.
-        if let Some(candidate) = candidate.filter(|_| !force.resumed && self.claimed.is_none()) {
+        if let Some(candidate) = candidate.filter(|_| !force.resumed && self.promotion.early_lock.is_none()) {
             let seen = self.members.get(&candidate).and_then(|member| member.seen.as_ref());
             // Wait only for the set seen at the start. The candidate gets later transactions after writes are blocked.
             let set = force.before.as_ref().map(|old| old.executed.clone()).unwrap_or_default();
@@ -71,8 +71,8 @@ impl Machine {
             }
             return;
         }
-        let since = force.given_back.filter(|_| !force.dead && !self.old_refused);
-        let serves = force.resumed && !force.dead && !self.old_refused && self.old_lives.is_some();
+        let since = force.given_back.filter(|_| !force.dead && !self.old.down);
+        let serves = force.resumed && !force.dead && !self.old.down && self.old.writable.is_some();
         if let Some(chosen) = since.and_then(|since| self.unsure(since)) {
             self.ask_chosen(&chosen, gate, effects);
             return;
@@ -94,7 +94,7 @@ impl Machine {
     fn unsure(&self, since: Mono) -> Option<ServerAddr> {
         let chosen = self.record.new_primary.as_ref()?;
         let member = self.members.get(chosen)?;
-        let known = member.stopped || member.seen.as_ref().is_some_and(|seen| seen.began() >= since);
+        let known = member.link.stopped || member.seen.as_ref().is_some_and(|seen| seen.began() >= since);
         (!known).then(|| chosen.clone())
     }
 
@@ -105,8 +105,8 @@ impl Machine {
         if silent {
             self.mark_blocked(&format!("{chosen} was to become the primary: it must answer"), effects);
         }
-        if gate.now >= self.retry_at {
-            self.retry_at = gate.now.plus_ms(RETRY_MS);
+        if gate.now >= self.clock.retry_at {
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
             self.act(gate, chosen, Action::Look, ACTION_MS, effects);
         }
     }
@@ -117,8 +117,8 @@ impl Machine {
         let Some(force) = &mut self.force else { return };
         force.error = match result {
             Ok(seen) => {
-                self.old_lives = Some(*seen).filter(|seen| seen.settings.writable());
-                let serves = self.old_lives.is_some();
+                self.old.writable = Some(*seen).filter(|seen| seen.settings.writable());
+                let serves = self.old.writable.is_some();
                 // The previous executor may have made it read-only, in which case an abort must make it writable again.
                 force.touched |= force.resumed && !serves;
                 serves.then(|| "leadership changed before the new primary accepted writes".to_owned())
@@ -130,7 +130,7 @@ impl Machine {
     fn block_writes(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let Some(force) = &mut self.force else { return };
         (force.hand_over, force.touched, force.blocked_since) = (HandOver::Asked, true, Some(gate.now));
-        self.stage_since = gate.now;
+        self.clock.stage_since = gate.now;
         let old = self.record.old_primary.clone();
         self.act(gate, &old, Action::BlockWrites, BLOCK_MS, effects);
     }
@@ -144,21 +144,21 @@ impl Machine {
         began: Mono,
         error: Option<&ActionError>,
     ) {
-        if error.is_some() && self.claimed.as_ref().is_some_and(|(claimed, _)| claimed == server) {
+        if error.is_some() && self.promotion.early_lock.as_ref().is_some_and(|(claimed, _)| claimed == server) {
             // The error may have closed the session, which releases the promotion lock.
-            self.claimed = None;
+            self.promotion.early_lock = None;
         }
         let Action::Claim { valid_ms, .. } = action else { return };
         let Some(force) = self.force.as_mut().filter(|force| force.hand_over == HandOver::Prepares) else { return };
         force.error = error.map(ToString::to_string);
         let until = began.plus_ms(valid_ms.saturating_sub(SPARE_MS));
-        self.claimed = error.is_none().then(|| (server.clone(), until));
+        self.promotion.early_lock = error.is_none().then(|| (server.clone(), until));
     }
 
     /// Consumes the promotion lock that was taken early. Returns true if it is on `winner` and stays valid long enough
     /// to write the epoch and make the server writable.
     pub(super) fn take_claim(&mut self, winner: &ServerAddr, now: Mono) -> bool {
-        self.claimed.take().is_some_and(|(server, until)| server == *winner && now < until)
+        self.promotion.early_lock.take().is_some_and(|(server, until)| server == *winner && now < until)
     }
 
     /// Returns the action, and its timeout, that stops a replica from sending ACKs to the old primary.
@@ -167,7 +167,7 @@ impl Machine {
     /// candidate, before the choice is made, because connecting is the slowest part of the write outage. This is safe
     /// because the old primary is read-only by then and the candidate has all its confirmed commits.
     pub(super) fn leave_old(&self, addr: &ServerAddr, member: &Member, gate: Gate) -> (Action, u64) {
-        if member.may_stay {
+        if member.may_be_exempt() {
             return (Action::Look, ACTION_MS);
         }
         // The action must end before leadership does, so that it has either happened or never will when the next leader
@@ -182,7 +182,7 @@ impl Machine {
     /// Checks whether a replica is still being repointed to the candidate. The old primary must stay read-only until
     /// that ends, or the replica could bring new transactions of the old primary to the candidate.
     pub(super) fn moves_away(&self) -> bool {
-        self.busy.values().any(|(action, _)| matches!(action, Action::Join { .. }))
+        self.in_flight.values().any(|(action, _)| matches!(action, Action::Join { .. }))
     }
 
     /// Returns the action that repoints a semi-sync replica to `next`, if the replica can change its source while its
@@ -207,7 +207,11 @@ impl Machine {
         let fencing = self.stage == Stage::Fence;
         if let Some(member) = self.members.get_mut(server).filter(|_| ahead) {
             // If the switchover was aborted in the meantime, mark the replica to be repointed back.
-            (member.ahead, member.follows, member.held) = (fencing, fencing, !fencing);
+            (member.link.follows, member.changes.held) = (fencing, !fencing);
+            match fencing {
+                true => member.link.exemption = Exemption::Granted,
+                false => member.link.exemption.revoke(),
+            }
         }
     }
 
@@ -220,7 +224,7 @@ impl Machine {
     /// Checks whether to postpone fencing the read-only old primary directly, because stopping the receivers may soon
     /// prove that it confirms nothing.
     pub(super) fn spares_old(&self, gate: Gate) -> bool {
-        self.has_handed_over() && gate.now.since_ms(self.stage_since) < SPARE_MS
+        self.has_handed_over() && gate.now.since_ms(self.clock.stage_since) < SPARE_MS
     }
 
     /// Checks whether a switchover has blocked writes on an old primary with lossless semi-sync. Stopped receivers then
@@ -229,7 +233,7 @@ impl Machine {
     pub(super) fn has_handed_over(&self) -> bool {
         let blocked = self.force.as_ref().is_some_and(|force| force.blocked_since.is_some() && force.error.is_none());
         let copied = self.durability.lossless && self.durability.wait_count > 0;
-        self.record.cause.hands_over() && copied && blocked && self.old_lives.is_none()
+        self.record.cause.hands_over() && copied && blocked && self.old.writable.is_none()
     }
 
     /// Handles the result of blocking writes on the old primary.
@@ -239,7 +243,7 @@ impl Machine {
             Ok(set) => force.hand_over = HandOver::Sends(set, gate.now),
             // The statement had no effect, so there is nothing to undo unless a previous executor blocked writes.
             Err(ActionError::Refused { .. } | ActionError::Precondition { .. } | ActionError::Locked { .. }) => {
-                force.touched = force.resumed && self.old_lives.is_none();
+                force.touched = force.resumed && self.old.writable.is_none();
             }
             Err(ActionError::Contact { .. }) => {}
         }
@@ -248,7 +252,7 @@ impl Machine {
     /// Records that probes show the primary to be dead during a switchover, or while it is being made writable again.
     /// The recovery stops waiting for it.
     pub fn lose_primary(&mut self) {
-        if let Some(reopen) = self.reopen.as_mut().filter(|_| self.force.is_none()) {
+        if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| self.force.is_none()) {
             reopen.gone = true;
         }
         if self.record.cause.hands_over() && self.force.as_ref().is_some_and(|force| !force.dead) {
@@ -265,7 +269,7 @@ impl Machine {
 
     /// Checks whether any server may have transactions of the new epoch. This is the point of no return.
     pub(super) fn has_begun(&self) -> bool {
-        let said = self.members.values().any(|member| member.reigned) && holds(Rule::NoWayBack);
+        let said = self.members.values().any(|member| member.epoch_sent()) && holds(Rule::NoWayBack);
         said || !self.untouched()
     }
 
@@ -275,7 +279,7 @@ impl Machine {
             return None;
         }
         let (old, limit_ms) = (&self.record.old_primary, switchover.max_block_ms);
-        if self.old_refused && !force.dead {
+        if self.old.down && !force.dead {
             return Some(format!("{old} is gone"));
         }
         if let Some(error) = force.error.as_ref().filter(|_| force.still_serves()) {
@@ -283,10 +287,10 @@ impl Machine {
         }
         // Abort at the candidate's first error, instead of keeping clients waiting for it to recover.
         let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next));
-        if let Some(error) = next.filter(|_| !force.dead).and_then(|next| next.error.clone()) {
+        if let Some(error) = next.filter(|_| !force.dead).and_then(Member::error_message) {
             return Some(error);
         }
-        if force.hand_over == HandOver::Prepares && gate.now.since_ms(self.stage_since) >= CATCH_UP_MS {
+        if force.hand_over == HandOver::Prepares && gate.now.since_ms(self.clock.stage_since) >= CATCH_UP_MS {
             return Some(
                 "the new primary does not catch up; the old one has not been asked to refuse writes".to_owned(),
             );
