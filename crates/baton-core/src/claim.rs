@@ -22,11 +22,11 @@ impl Right {
     #[must_use]
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
         let mut right = Self { timing, until: None };
-        right.until = right.lasts(started).filter(|until| *until > now);
+        right.until = right.valid_until(started).filter(|until| *until > now);
         right
     }
 
-    fn lasts(&self, started: Mono) -> Option<Mono> {
+    fn valid_until(&self, started: Mono) -> Option<Mono> {
         let from = if holds(Rule::ClaimValidity) { started } else { started.plus_ms(self.timing.lease_ms()) };
         Some(from.plus_ms(self.timing.deadline_ms()))
     }
@@ -40,7 +40,7 @@ impl Right {
     /// Extends the lease after a renewal that was sent at `started` and answered at `now`, unless it has already
     /// expired.
     pub fn renewed(&mut self, started: Mono, now: Mono) {
-        self.until = self.until.filter(|until| now < *until).and_then(|_| self.lasts(started));
+        self.until = self.until.filter(|until| now < *until).and_then(|_| self.valid_until(started));
         self.pass(now);
     }
 

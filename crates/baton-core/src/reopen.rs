@@ -17,11 +17,11 @@ use super::{
 };
 
 /// Minimum time for which the primary must have been read-only, in milliseconds. A user may be working on it.
-const PATIENCE_MS: u64 = 3000;
+const READ_ONLY_MIN_MS: u64 = 3000;
 /// Maximum number of attempts within the cooldown before a user must intervene.
 const ATTEMPTS_MAX: usize = 3;
 /// Backoff after a failed attempt, in milliseconds.
-const REST_MS: u64 = 30_000;
+const BACKOFF_MS: u64 = 30_000;
 
 /// The decision about a read-only primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,10 +46,14 @@ pub fn find(
     let refuses = |analysis: &&Analysis| analysis.code == Code::NoWritablePrimary && analysis.server == *primary;
     let analysis = analyses.iter().find(refuses)?;
     let since = snapshot.servers.get(primary)?.closed_since?;
-    if snapshot.at.since_ms(since) < PATIENCE_MS && !asked {
+    if snapshot.at.since_ms(since) < READ_ONLY_MIN_MS && !asked {
         return None;
     }
-    let held = if asked { failed(past) } else { unwanted(primary, policy).or_else(|| tried(policy, past)) };
+    let held = if asked {
+        backoff_reason(past)
+    } else {
+        forbidden_by_spec(primary, policy).or_else(|| cooldown_reason(policy, past))
+    };
     let proof = match held {
         Some(reason) => Err(reason),
         None => proof(snapshot, policy, primary),
@@ -67,16 +71,16 @@ pub fn find(
 /// started the recovery, or when. `asked` is as for [`find`].
 #[must_use]
 pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, asked: bool) -> Option<String> {
-    let unsure = || {
-        let written = snapshot.ledger.newest().is_some() && !snapshot.ledger.certain() && policy.semi_sync.is_some();
-        written.then(|| "it is not known for sure who is written down as ackers".to_owned())
+    let membership_uncertain = || {
+        let persisted = snapshot.ledger.newest().is_some() && !snapshot.ledger.certain() && policy.semi_sync.is_some();
+        persisted.then(|| "it is not known for sure who is written down as ackers".to_owned())
     };
-    let unwanted = unwanted(primary, policy).filter(|_| !asked);
-    unwanted.or_else(unsure).or_else(|| proof(snapshot, policy, primary).err())
+    let forbidden_by_spec = forbidden_by_spec(primary, policy).filter(|_| !asked);
+    forbidden_by_spec.or_else(membership_uncertain).or_else(|| proof(snapshot, policy, primary).err())
 }
 
 /// Returns the setting in the spec that forbids making the primary writable automatically, if any.
-fn unwanted(primary: &ServerAddr, policy: &Policy) -> Option<String> {
+fn forbidden_by_spec(primary: &ServerAddr, policy: &Policy) -> Option<String> {
     match () {
         () if policy.failover.read_only == Mode::DetectOnly => {
             Some("failover.readOnlyPrimary is DetectOnly".to_owned())
@@ -89,20 +93,21 @@ fn unwanted(primary: &ServerAddr, policy: &Policy) -> Option<String> {
 
 /// Returns the reason why earlier attempts forbid another one. If the primary is read-only again after a success, that
 /// is presumably deliberate. Repeated failures need a user's attention.
-fn tried(policy: &Policy, past: &[Past]) -> Option<String> {
+fn cooldown_reason(policy: &Policy, past: &[Past]) -> Option<String> {
     let recent = |past: &&Past| past.reopened && !past.acknowledged && past.age_ms < policy.failover.block_ms;
     let recent: Vec<_> = past.iter().filter(recent).collect();
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
     if recent.len() >= ATTEMPTS_MAX || recent.iter().any(|past| past.phase.promoted()) {
         return Some(format!("{} tried that not long ago; acknowledge it to have it done again", newest.name));
     }
-    failed(past)
+    backoff_reason(past)
 }
 
 /// Returns the reason to back off after a recent failed attempt. This also applies to explicit requests.
-fn failed(past: &[Past]) -> Option<String> {
-    let just = |past: &&Past| past.reopened && !past.phase.promoted() && !past.acknowledged && past.age_ms < REST_MS;
-    past.iter().find(just).map(|past| format!("{} has just failed", past.name))
+fn backoff_reason(past: &[Past]) -> Option<String> {
+    let recent_failure =
+        |past: &&Past| past.reopened && !past.phase.promoted() && !past.acknowledged && past.age_ms < BACKOFF_MS;
+    past.iter().find(recent_failure).map(|past| format!("{} has just failed", past.name))
 }
 
 /// Proves that the primary has every confirmed commit, and returns the evidence.
@@ -118,19 +123,19 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         return Ok(Vec::new());
     }
     let state = snapshot.servers.get(primary).ok_or("it is not known")?;
-    let (Some(since), Some(seen)) = (state.closed_since, state.answering()) else {
+    let (Some(since), Some(probe)) = (state.closed_since, state.answering()) else {
         return Err("it does not answer, or accepts writes".to_owned());
     };
-    if seen.began() < since {
+    if probe.began() < since {
         return Err("it has not been looked at since".to_owned());
     }
-    if let Some(channel) = seen.channels.iter().chain(seen.outside.active()).next() {
+    if let Some(channel) = probe.channels.iter().chain(probe.outside.active()).next() {
         let source = channel.source.as_ref().map_or_else(|| "another server".to_owned(), ToString::to_string);
         return Err(format!("it replicates from {source}"));
     }
-    match seen.identity.version.flavor {
+    match probe.identity.version.flavor {
         Flavor::MariaDb => return Err("positions of MariaDB do not tell what others have".to_owned()),
-        Flavor::MySql if seen.settings.gtid_mode != GtidMode::On => {
+        Flavor::MySql if probe.settings.gtid_mode != GtidMode::On => {
             return Err("without GTIDs nobody can tell whether others have more".to_owned());
         }
         Flavor::MySql => {}
@@ -142,30 +147,30 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
             silent.push(addr.to_string());
             continue;
         };
-        lacks_nothing_of(snapshot, (primary, seen), addr, other)?;
+        check_other_server(snapshot, (primary, probe), addr, other)?;
         evidence.push(Evidence::new(addr, other.at, "has nothing that the primary lacks"));
         answering.insert(addr, other);
     }
     let durability = Durability::found(snapshot, primary);
-    let vouch = vouching(snapshot, answering.keys().copied());
-    let enough = durability.lossless && durability.fenced_by(vouch.into_iter());
+    let quorum = vouching(snapshot, answering.keys().copied());
+    let enough = durability.lossless && durability.fenced_by(quorum.into_iter());
     if !silent.is_empty() && !enough {
         return Err(format!("{} may have more than it", silent.join(", ")));
     }
     // Count only direct replicas of the primary. Exclude those with a stopped channel to another server, which this
     // recovery does not start.
     answering.retain(|_, other| {
-        let fed = |channel: &Channel| snapshot.source_of(channel) == Some(primary);
-        let stays = |channel: &Channel| channel.receiver == Receiver::Stopped && !fed(channel);
-        other.channels.iter().any(fed) && !other.channels.iter().any(stays)
+        let from_primary = |channel: &Channel| snapshot.source_of(channel) == Some(primary);
+        let stopped_elsewhere = |channel: &Channel| channel.receiver == Receiver::Stopped && !from_primary(channel);
+        other.channels.iter().any(from_primary) && !other.channels.iter().any(stopped_elsewhere)
     });
-    commits(snapshot, policy, primary, &durability, &answering)?;
+    check_commits_can_complete(snapshot, policy, primary, &durability, &answering)?;
     Ok(evidence)
 }
 
-fn lacks_nothing_of(
+fn check_other_server(
     snapshot: &Snapshot,
-    (primary, seen): (&ServerAddr, &Observation),
+    (primary, probe): (&ServerAddr, &Observation),
     addr: &ServerAddr,
     other: &Observation,
 ) -> Result<(), String> {
@@ -178,13 +183,13 @@ fn lacks_nothing_of(
             return Err(format!("{addr} replicates from elsewhere"));
         }
     }
-    let lacking = other.total().subtract(&seen.executed);
+    let lacking = other.total().subtract(&probe.executed);
     if lacking.is_empty() { Ok(()) } else { Err(format!("{addr} has transactions that it lacks ({lacking})")) }
 }
 
 /// Checks that enough semi-sync replicas respond for a commit on the primary to complete, and that commits would still
 /// wait for as many ACKs as before.
-fn commits(
+fn check_commits_can_complete(
     snapshot: &Snapshot,
     policy: &Policy,
     primary: &ServerAddr,
@@ -192,23 +197,23 @@ fn commits(
     answering: &BTreeMap<&ServerAddr, &Observation>,
 ) -> Result<(), String> {
     let kept = kept(snapshot, policy, primary);
-    let written = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_some() && durability.wait_count == 0);
-    if let Some(other) = written.filter(|_| kept.is_none()) {
+    let persisted = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_some() && durability.wait_count == 0);
+    if let Some(other) = persisted.filter(|_| kept.is_none()) {
         return Err(format!("its commits would wait for no replica: status.semiSync is about {}", other.source));
     }
     let (needs, have) = match kept {
         Some(kept) => (kept.acks, kept.ackers.iter().filter(|addr| answering.contains_key(addr)).count()),
         None => {
-            let would = |(addr, seen): &(&&ServerAddr, &&Observation)| {
-                durability.ackers.contains(**addr) && seen.semi_sync.replica_enabled == Some(true)
+            let sends_acks = |(addr, probe): &(&&ServerAddr, &&Observation)| {
+                durability.ackers.contains(**addr) && probe.semi_sync.replica_enabled == Some(true)
             };
-            let source = snapshot.last(primary).and_then(|seen| seen.semi_sync.source.as_ref());
+            let source = snapshot.last(primary).and_then(|probe| probe.semi_sync.source.as_ref());
             let now = source.filter(|source| source.enabled).map_or(0, |source| source.wait_count);
             if durability.wait_count > now {
                 let before = durability.wait_count;
                 return Err(format!("its commits waited for replicas before it closed ({before}), now for {now}"));
             }
-            (now, answering.iter().filter(would).count())
+            (now, answering.iter().filter(sends_acks).count())
         }
     };
     let have = u32::try_from(have).unwrap_or(u32::MAX);
@@ -222,11 +227,11 @@ fn commits(
 /// the persisted and the configured one, or 1 if the server supports no other.
 #[must_use]
 pub fn kept(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
-    let wish = policy.semi_sync?;
-    let written = snapshot.ledger.newest().filter(|known| known.source == *primary)?;
-    let counts = snapshot.last(primary).is_none_or(|seen| seen.identity.version.has_semi_sync_count());
-    let acks = if counts { written.acks.max(wish.acks) } else { 1 };
-    Some(Membership { acks, ..written.clone() })
+    let spec = policy.semi_sync?;
+    let persisted = snapshot.ledger.newest().filter(|known| known.source == *primary)?;
+    let counts = snapshot.last(primary).is_none_or(|probe| probe.identity.version.has_semi_sync_count());
+    let acks = if counts { persisted.acks.max(spec.acks) } else { 1 };
+    Some(Membership { acks, ..persisted.clone() })
 }
 
 #[cfg(test)]
@@ -241,12 +246,12 @@ mod tests {
 
     /// Simulates a restart after which the primary is read-only, applies `change`, and returns the decision a few
     /// probes later.
-    fn closed(past: &[Past], change: impl Fn(&mut Cluster, &mut Policy)) -> Option<Reopening> {
-        closed_with(1, 2, past, change)
+    fn decide_after_restart(past: &[Past], change: impl Fn(&mut Cluster, &mut Policy)) -> Option<Reopening> {
+        decide_after_restart_with(1, 2, past, change)
     }
 
-    /// Like `closed`, with the given ACK count and number of replicas.
-    fn closed_with(
+    /// Like `decide_after_restart`, with the given ACK count and number of replicas.
+    fn decide_after_restart_with(
         acks: u32,
         replicas: usize,
         past: &[Past],
@@ -287,15 +292,15 @@ mod tests {
 
     #[test]
     fn up_to_date_primary_is_made_writable_once_per_cooldown() {
-        assert!(is_due(closed(&[], |_, _| {})));
+        assert!(is_due(decide_after_restart(&[], |_, _| {})));
         let done = |acknowledged| reopened(Phase::Succeeded, 60_000, acknowledged);
-        assert!(reason(closed(&[done(false)], |_, _| {})).contains("shop-3 tried that not long ago"));
-        assert!(is_due(closed(&[done(true)], |_, _| {})));
+        assert!(reason(decide_after_restart(&[done(false)], |_, _| {})).contains("shop-3 tried that not long ago"));
+        assert!(is_due(decide_after_restart(&[done(true)], |_, _| {})));
         let failed = |age_ms| reopened(Phase::Failed, age_ms, false);
-        assert!(reason(closed(&[failed(10)], |_, _| {})).contains("shop-3 has just failed"));
-        assert!(is_due(closed(&[failed(60_000)], |_, _| {})));
+        assert!(reason(decide_after_restart(&[failed(10)], |_, _| {})).contains("shop-3 has just failed"));
+        assert!(is_due(decide_after_restart(&[failed(60_000)], |_, _| {})));
         let often = [failed(40_000), failed(80_000), failed(120_000)];
-        assert!(reason(closed(&often, |_, _| {})).contains("tried that not long ago"));
+        assert!(reason(decide_after_restart(&often, |_, _| {})).contains("tried that not long ago"));
     }
 
     #[test]
@@ -320,14 +325,14 @@ mod tests {
 
     #[test]
     fn spec_setting_that_keeps_the_primary_read_only_is_reported() {
-        let text = reason(closed(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
+        let text = reason(decide_after_restart(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
         assert_eq!(text, "not made writable: failover.readOnlyPrimary is DetectOnly");
-        let text = reason(closed(&[], |_, policy| policy.paused = true));
+        let text = reason(decide_after_restart(&[], |_, policy| policy.paused = true));
         assert_eq!(text, "not made writable: the cluster is paused");
         let under = |_: &mut Cluster, policy: &mut Policy| {
             policy.maintenance.insert(addr("p"));
         };
-        assert_eq!(reason(closed(&[], under)), "not made writable: it is under maintenance");
+        assert_eq!(reason(decide_after_restart(&[], under)), "not made writable: it is under maintenance");
     }
 
     #[test]
@@ -335,53 +340,62 @@ mod tests {
         let more = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("r1").observation.channels[0].received = transactions(1, 101);
         };
-        assert!(reason(closed(&[], more)).contains("r1:3306 has transactions that it lacks"));
-        let fed = |cluster: &mut Cluster, _: &mut Policy| {
+        assert!(reason(decide_after_restart(&[], more)).contains("r1:3306 has transactions that it lacks"));
+        let from_primary = |cluster: &mut Cluster, _: &mut Policy| {
             let channel = cluster.server("r1").observation.channels[0].clone();
             let channel = Channel { source: Some(addr("elsewhere")), source_uuid: None, ..channel };
             cluster.server("p").observation.channels.push(channel);
         };
-        assert!(reason(closed(&[], fed)).contains("replicates from elsewhere"));
+        assert!(reason(decide_after_restart(&[], from_primary)).contains("replicates from elsewhere"));
         let other = |cluster: &mut Cluster, _: &mut Policy| {
             let settings = &mut cluster.server("r2").observation.settings;
             (settings.read_only, settings.super_read_only) = (false, false);
         };
-        assert!(reason(closed(&[], other)).contains("r2:3306 accepts writes"));
-        let blind = |cluster: &mut Cluster, _: &mut Policy| {
+        assert!(reason(decide_after_restart(&[], other)).contains("r2:3306 accepts writes"));
+        let no_gtids = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("p").observation.settings.gtid_mode = GtidMode::Off;
         };
-        assert!(reason(closed(&[], blind)).contains("without GTIDs"));
+        assert!(reason(decide_after_restart(&[], no_gtids)).contains("without GTIDs"));
         let rebuilt = |_: &mut Cluster, policy: &mut Policy| {
             policy.rebuilding.insert(addr("r2"));
         };
-        let told = reason(closed(&[], rebuilt));
-        assert!(told.contains("r2:3306 may have more than it"), "what a copy has proves nothing: {told}");
+        let message = reason(decide_after_restart(&[], rebuilt));
+        assert!(message.contains("r2:3306 may have more than it"), "what a copy has proves nothing: {message}");
         let elsewhere = |cluster: &mut Cluster, _: &mut Policy| {
             let channel = &mut cluster.server("r2").observation.channels[0];
             (channel.source, channel.source_uuid) = (Some(addr("elsewhere")), None);
         };
-        assert!(reason(closed(&[], elsewhere)).contains("r2:3306 replicates from elsewhere"));
+        assert!(reason(decide_after_restart(&[], elsewhere)).contains("r2:3306 replicates from elsewhere"));
     }
 
     /// With one required ACK, either replica may have sent it, so both must respond. With two required ACKs, one
     /// replica is enough for the proof but not for a commit.
     #[test]
     fn quorum_of_semi_sync_replicas_must_respond() {
-        let away = |cluster: &mut Cluster, _: &mut Policy| cluster.fail("r2", FailureKind::Refused);
-        assert_eq!(reason(closed(&[], away)), "not made writable: r2:3306 may have more than it");
-        assert!(reason(closed_with(2, 2, &[], away)).contains("a commit would wait for 2 replicas, and 1 answer"));
-        assert!(is_due(closed_with(2, 3, &[], away)));
+        let unreachable = |cluster: &mut Cluster, _: &mut Policy| cluster.fail("r2", FailureKind::Refused);
+        assert_eq!(reason(decide_after_restart(&[], unreachable)), "not made writable: r2:3306 may have more than it");
+        assert!(
+            reason(decide_after_restart_with(2, 2, &[], unreachable))
+                .contains("a commit would wait for 2 replicas, and 1 answer")
+        );
+        assert!(is_due(decide_after_restart_with(2, 3, &[], unreachable)));
         let asynchronous = |cluster: &mut Cluster, policy: &mut Policy| {
             cluster.server("p").observation.semi_sync.source = None;
-            away(cluster, policy);
+            unreachable(cluster, policy);
         };
-        assert!(reason(closed_with(1, 2, &[], asynchronous)).contains("r2:3306 may have more"));
-        let alone = |cluster: &mut Cluster, _: &mut Policy| {
+        assert!(reason(decide_after_restart_with(1, 2, &[], asynchronous)).contains("r2:3306 may have more"));
+        let no_semi_sync = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("p").observation.semi_sync.source.as_mut().unwrap().enabled = false;
         };
-        assert!(reason(closed(&[], alone)).contains("its commits waited for replicas before it closed"));
-        let old_look = |cluster: &mut Cluster, _: &mut Policy| cluster.server("r1").looked_at = false;
-        assert!(reason(closed(&[], old_look)).contains("r1:3306 may have more"), "looked at before it closed");
+        assert!(
+            reason(decide_after_restart(&[], no_semi_sync))
+                .contains("its commits waited for replicas before it closed")
+        );
+        let stale_probe = |cluster: &mut Cluster, _: &mut Policy| cluster.server("r1").looked_at = false;
+        assert!(
+            reason(decide_after_restart(&[], stale_probe)).contains("r1:3306 may have more"),
+            "looked at before it closed"
+        );
     }
 
     #[test]

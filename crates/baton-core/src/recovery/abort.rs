@@ -24,13 +24,13 @@ impl Machine {
     ///
     /// If clients may have written to a chosen server, the recovery is marked as blocked instead. It waits for that
     /// server, which may then be chosen again.
-    pub(super) fn give_up(&mut self, phase: Phase, reason: String, gate: Gate, effects: &mut Vec<Effect>) {
+    pub(super) fn abort(&mut self, phase: Phase, reason: String, gate: Gate, effects: &mut Vec<Effect>) {
         let fences = self.in_flight.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
-        if fences && self.force.is_none() {
+        if fences && self.forced.is_none() {
             // Wait for the fence in flight. Its result determines whether the old primary must be made writable again.
             return;
         }
-        if !self.untouched() && holds(Rule::OpenedStays) {
+        if !self.chosen_servers_unwritten() && holds(Rule::OpenedStays) {
             let members = &self.members;
             self.selection.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.link.stopped));
             self.mark_blocked(&format!("{reason}; a server that was chosen before may have been written to"), effects);
@@ -41,12 +41,13 @@ impl Machine {
             return;
         }
         self.record.message = reason;
-        let begun = self.has_begun();
+        let begun = self.past_point_of_no_return();
         for member in self.members.values_mut() {
             member.failures = 0;
             // Repoint back the replicas that were moved to a chosen server, as long as that server cannot have written
             // anything.
-            member.changes.held |= (member.link.follows || member.may_be_exempt() || member.changes.moved) && !begun;
+            member.changes.needs_restore |=
+                (member.link.follows || member.may_be_exempt() || member.changes.repointed) && !begun;
         }
         if self.old_must_be_reopened() {
             self.enter_reopening(phase, gate, effects);
@@ -65,22 +66,27 @@ impl Machine {
     }
 
     /// Starts the next restoring action on each idle replica whose receivers this recovery may have stopped.
-    pub(super) fn start_held(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let held = self.members.iter().filter(|(_, member)| member.changes.held && member.failures < FAILURES_MAX);
-        let held: Vec<_> = held.map(|(addr, _)| addr.clone()).collect();
-        for addr in &held {
-            let way = if self.record.cause.reopens() { self.next_start(addr) } else { Some(self.way_back(addr)) };
+    pub(super) fn restore_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let needs_restore =
+            self.members.iter().filter(|(_, member)| member.changes.needs_restore && member.failures < FAILURES_MAX);
+        let needs_restore: Vec<_> = needs_restore.map(|(addr, _)| addr.clone()).collect();
+        for addr in &needs_restore {
+            let way = if self.record.cause.reopens() {
+                self.next_restart_action(addr)
+            } else {
+                Some(self.next_restore_action(addr))
+            };
             match way {
-                Some((action, budget_ms)) => self.act(gate, addr, action, budget_ms, effects),
-                None => self.members.get_mut(addr).into_iter().for_each(|member| member.changes.held = false),
+                Some((action, timeout_ms)) => self.act(gate, addr, action, timeout_ms, effects),
+                None => self.members.get_mut(addr).into_iter().for_each(|member| member.changes.needs_restore = false),
             }
         }
     }
 
     /// Checks whether a server replicates from another replica of the old primary, which means that it was repointed to
     /// a candidate.
-    pub(super) fn is_moved(&self, seen: &Observation) -> bool {
-        let mut sources = seen.channels.iter().filter_map(|channel| channel.source.as_ref());
+    pub(super) fn is_repointed(&self, probe: &Observation) -> bool {
+        let mut sources = probe.channels.iter().filter_map(|channel| channel.source.as_ref());
         sources.any(|source| self.members.contains_key(source))
     }
 
@@ -89,18 +95,21 @@ impl Machine {
     /// A replica that was repointed to a chosen server is repointed back, unless it has transactions that the old
     /// primary may lack. Its receiver is stopped first, so that its GTID set cannot grow after that check. Any other
     /// replica still has its source, and only needs to be started.
-    fn way_back(&self, addr: &ServerAddr) -> (Action, u64) {
+    fn next_restore_action(&self, addr: &ServerAddr) -> (Action, u64) {
         let member = self.members.get(addr);
-        let seen = member.and_then(|member| member.seen.as_ref());
+        let probe = member.and_then(|member| member.probe.as_ref());
         // The promotion enabled the source side of semi-sync, which would now block the applier (M10). Leave it on if
         // an epoch write may be waiting, because disabling it would commit that row (M2).
-        let waits = seen.filter(|seen| source_side_on(seen) && !seen.settings.writable() && !self.said_epoch(addr));
-        if let Some(seen) = waits {
-            return (source_side_off(seen), ACTION_MS);
+        let waits = probe
+            .filter(|probe| source_side_on(probe) && !probe.settings.writable() && !self.may_have_sent_epoch(addr));
+        if let Some(probe) = waits {
+            return (source_side_off(probe), ACTION_MS);
         }
-        let back =
-            seen.is_some_and(|seen| (self.is_moved(seen) || self.is_astray(seen)) && self.strays(seen).is_empty());
-        if !back && self.applier_rests(addr) {
+        let back = probe.is_some_and(|probe| {
+            (self.is_repointed(probe) || self.points_at_former_addr(probe))
+                && self.errant_transactions(probe).is_empty()
+        });
+        if !back && self.applier_stopped_by_promotion(addr) {
             return (Action::StartApplier, ACTION_MS);
         }
         if !back {
@@ -119,28 +128,28 @@ impl Machine {
 
     /// Checks whether a replica still points at the former address of another replica's recreated pod, and can be
     /// repointed right away because the old primary responds.
-    fn is_astray(&self, seen: &Observation) -> bool {
-        let [channel] = &seen.channels[..] else { return false };
+    fn points_at_former_addr(&self, probe: &Observation) -> bool {
+        let [channel] = &probe.channels[..] else { return false };
         let back =
-            self.old.writable.is_some() || self.reopen.attempt.as_ref().is_some_and(|reopen| reopen.seen.is_some());
-        let keeps = channel.auto_position && (channel.drained(&seen.executed) || seen.moves_undrained());
+            self.old.writable.is_some() || self.reopen.attempt.as_ref().is_some_and(|reopen| reopen.probe.is_some());
+        let keeps = channel.auto_position && (channel.drained(&probe.executed) || probe.moves_undrained());
         let left = |it: &ServerAddr| *it != self.record.old_primary && self.former_addrs.contains(it);
         back && keeps && channel.receiver != Receiver::Running && channel.source.as_ref().is_some_and(left)
     }
 
     /// Checks whether any executor of this recovery may have sent the epoch write to a server.
-    fn said_epoch(&self, addr: &ServerAddr) -> bool {
+    fn may_have_sent_epoch(&self, addr: &ServerAddr) -> bool {
         let may = [Action::WRITE_EPOCH, Recovery::LEFT];
-        let said = |step: &StepRecord| step.server == *addr && may.contains(&&*step.step);
-        self.record.steps.iter().any(said)
-            || self.members.get(addr).is_some_and(|it| it.epoch_sent() || it.changes.opened)
+        let epoch_sent = |step: &StepRecord| step.server == *addr && may.contains(&&*step.step);
+        self.record.steps.iter().any(epoch_sent)
+            || self.members.get(addr).is_some_and(|it| it.epoch_sent() || it.changes.maybe_writable)
     }
 
     /// Checks whether a server's applier is stopped because its promotion stopped it.
-    fn applier_rests(&self, addr: &ServerAddr) -> bool {
-        let seen = self.members.get(addr).and_then(|member| member.seen.as_ref());
+    fn applier_stopped_by_promotion(&self, addr: &ServerAddr) -> bool {
+        let probe = self.members.get(addr).and_then(|member| member.probe.as_ref());
         let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
-        seen.is_some_and(|seen| seen.channels.iter().any(idle)) && self.said_epoch(addr)
+        probe.is_some_and(|probe| probe.channels.iter().any(idle)) && self.may_have_sent_epoch(addr)
     }
 
     /// Marks a replica as still to be restored if a successful action shows that it does not replicate from the old
@@ -149,52 +158,51 @@ impl Machine {
     /// - The probe after starting its receiver reveals that it had been repointed.
     /// - It was repointed temporarily, to catch up.
     /// - A repoint that was in flight when the recovery was aborted has completed.
-    pub(super) fn moved_after_all(&mut self, addr: &ServerAddr, action: &Action, done: bool) {
+    pub(super) fn note_late_repoint(&mut self, addr: &ServerAddr, action: &Action, done: bool) {
         let from = self.promotion.catch_up.as_ref().map(|catch_up| &catch_up.from);
-        let late = matches!(self.stage, Stage::Reopen | Stage::Restore(_)) && !self.has_begun();
+        let late = matches!(self.stage, Stage::Reopen | Stage::Restore(_)) && !self.past_point_of_no_return();
         let back = done
             && match action {
-                Action::StartReceiver => self.way_back(addr).0 != Action::StartReceiver,
+                Action::StartReceiver => self.next_restore_action(addr).0 != Action::StartReceiver,
                 Action::Repoint { source, .. } if late => *source != self.record.old_primary,
                 Action::Repoint { source, .. } => self.stage == Stage::Promote && from == Some(source),
                 _ => false,
             };
         if let Some(member) = self.members.get_mut(addr).filter(|_| back) {
             // After a repoint that completes during the rollback, the receiver is running again.
-            (member.changes.held, member.link.stopped) = (true, member.link.stopped && !late);
+            (member.changes.needs_restore, member.link.stopped) = (true, member.link.stopped && !late);
         }
     }
 
     /// Returns the transactions of a server that neither originated on the old primary nor were seen on it.
-    fn strays(&self, seen: &Observation) -> GtidSet {
-        let total = seen.total();
+    fn errant_transactions(&self, probe: &Observation) -> GtidSet {
+        let total = probe.total();
         let old_uuid = self.record.old_primary_uuid.as_deref().unwrap_or_default();
         let old = self.old.writable.as_ref().or(self.old.before_failure.as_ref());
         // An old primary that is writable again may have lost transactions, so use only its current set.
         let lost = self.old.writable.is_some();
         let recorded = self.record.old_primary_set.as_ref().filter(|_| !lost);
-        let closed = self.force.as_ref().and_then(|force| force.after.as_ref()).filter(|_| !lost);
+        let closed = self.forced.as_ref().and_then(|forced| forced.after.as_ref()).filter(|_| !lost);
         let own = total.subtract(&total.of_source(old_uuid));
         let own = old.map_or(own.clone(), |old| old.not_originated(&own));
-        let known = recorded.into_iter().chain(old.into_iter().chain(closed).map(|seen| &seen.executed));
+        let known = recorded.into_iter().chain(old.into_iter().chain(closed).map(|probe| &probe.executed));
         known.fold(own, |own, known| own.subtract(known))
     }
 
     pub(super) fn advance_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
-        self.lead_back(gate, effects);
-        let held = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.changes.held && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores));
-        let done = held.count() == 0;
+        self.route_back(gate, effects);
+        let needs_restore = self.members.iter().filter(|(_, member)| {
+            member.changes.needs_restore && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores)
+        });
+        let done = needs_restore.count() == 0;
         if gate.now >= self.clock.retry_at && holds(Rule::GiveUpRestores) {
             self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
-            self.start_held(gate, effects);
+            self.restore_replicas(gate, effects);
         }
         if !done || self.members.keys().any(|addr| self.in_flight.contains_key(addr)) {
             return;
         }
-        let left = self.members.iter().filter(|(_, member)| member.changes.held);
+        let left = self.members.iter().filter(|(_, member)| member.changes.needs_restore);
         let left: Vec<_> = left.map(|(addr, _)| addr.to_string()).collect();
         if !left.is_empty() {
             let servers = left.join(", ");

@@ -9,7 +9,7 @@ use super::{
     Recovery, Timings,
     machine::{Machine, Stage},
     member::{FAILURES_MAX, Member},
-    promote::Winner,
+    promote::PromotionStep,
     select::Selection,
 };
 use crate::{gtid::GtidSet, observation::Observation, step::Action, time::Mono};
@@ -30,7 +30,7 @@ fn ages_of(stage: Stage) -> &'static [u64] {
         Stage::Promote => &[ROUTED_MS, PATIENCE_MS],
         Stage::Complete => &[END_MS],
         Stage::Done => &[STUCK_MS],
-        Stage::Begin | Stage::Route | Stage::Leave | Stage::Restore(_) | Stage::Reopen => &[],
+        Stage::Begin | Stage::Route | Stage::Handoff | Stage::Restore(_) | Stage::Reopen => &[],
     }
 }
 
@@ -69,14 +69,14 @@ impl Machine {
         if matches!(self.stage, Stage::Route | Stage::Complete | Stage::Done) {
             // Candidate selection is over, so its state no longer matters.
             (self.old.before_failure, self.old.writable, self.persisted.choice) = (None, None, None);
-            (self.promotion.step, self.promotion.catch_up, self.old.read_only) = (Winner::Drain, None, None);
+            (self.promotion.step, self.promotion.catch_up, self.old.read_only) = (PromotionStep::Drain, None, None);
             self.selection = Selection::default();
         }
         if self.stage == Stage::Done {
             self.members.clear();
         }
-        let looks = self.old.before_failure.iter_mut().chain(&mut self.old.writable).chain(&mut self.old.read_only);
-        looks.for_each(|seen| seen.forget(now));
+        let probes = self.old.before_failure.iter_mut().chain(&mut self.old.writable).chain(&mut self.old.read_only);
+        probes.for_each(|probe| probe.forget(now));
         // An expired delay before the next selection is equivalent to none.
         self.selection.retry = self.selection.retry.filter(|(_, until)| *until > now);
     }
@@ -91,10 +91,10 @@ impl Machine {
         times.push(&mut self.routing.retry_at);
         times.extend(&mut self.persisted.retry_at);
         times.extend(self.in_flight.values_mut().map(|(_, started)| started));
-        let looks = self.members.values_mut().filter_map(|member| member.seen.as_mut());
-        let looks =
-            looks.chain(&mut self.old.before_failure).chain(&mut self.old.writable).chain(&mut self.old.read_only);
-        times.extend(looks.map(|seen| &mut seen.at));
+        let probes = self.members.values_mut().filter_map(|member| member.probe.as_mut());
+        let probes =
+            probes.chain(&mut self.old.before_failure).chain(&mut self.old.writable).chain(&mut self.old.read_only);
+        times.extend(probes.map(|probe| &mut probe.at));
         times.extend(self.selection.retry.iter_mut().map(|(_, until)| until));
         times
     }
@@ -104,7 +104,7 @@ impl Member {
     fn forget(&mut self, now: Mono) {
         self.failures = self.failures.min(FAILURES_MAX);
         self.error.iter_mut().for_each(|error| error.message.clear());
-        self.seen.iter_mut().for_each(|seen| seen.forget(now));
+        self.probe.iter_mut().for_each(|probe| probe.forget(now));
     }
 }
 

@@ -18,12 +18,12 @@ impl Machine {
         effects.push(Effect::Save);
         // Run `RESET REPLICA ALL` even if a Job does the rest. A new primary that restarts with its channel configured
         // would appear to be a replica of the old one.
-        if let Some(winner) = self.record.new_primary.clone() {
-            self.act(gate, &winner, Action::ForgetSource, ACTION_MS, effects);
+        if let Some(new_primary) = self.record.new_primary.clone() {
+            self.act(gate, &new_primary, Action::ForgetSource, ACTION_MS, effects);
         }
         self.detach_lost(gate, effects);
-        if self.leaves_when_writable() {
-            self.stage = Stage::Leave;
+        if self.hands_off_when_writable() {
+            self.stage = Stage::Handoff;
             return;
         }
         for member in self.members.values_mut() {
@@ -35,7 +35,7 @@ impl Machine {
     /// the old primary both restarted, the replica would send it semi-sync ACKs again.
     fn detach_lost(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let due = |addr: &ServerAddr, member: &Member| {
-            let done = member.seen.as_ref().is_some_and(Observation::done_with_source);
+            let done = member.probe.as_ref().is_some_and(Observation::done_with_source);
             member.link.stopped
                 && done
                 && self.record.new_primary.as_ref() != Some(addr)
@@ -49,13 +49,13 @@ impl Machine {
 
     pub(super) fn advance_completion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         self.advance_routing(gate, effects);
-        let winner = self.record.new_primary.clone();
-        let others: Vec<_> = self.members.keys().filter(|addr| Some(*addr) != winner.as_ref()).cloned().collect();
+        let new_primary = self.record.new_primary.clone();
+        let others: Vec<_> = self.members.keys().filter(|addr| Some(*addr) != new_primary.as_ref()).cloned().collect();
         for addr in &others {
-            self.move_replica(addr, gate, effects);
+            self.repoint_replica(addr, gate, effects);
         }
         let busy = self.in_flight.keys().any(|addr| *addr != self.record.old_primary);
-        let in_doubt = self.members.values_mut().any(|member| member.in_doubt(gate.now));
+        let in_doubt = self.members.values_mut().any(|member| member.awaits_fresh_probe(gate.now));
         if (busy || in_doubt) && gate.now.since_ms(self.clock.stage_since) < COMPLETE_MS {
             return;
         }

@@ -11,12 +11,15 @@ impl Machine {
     /// ACKs.
     #[must_use]
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
-        let replaced = self.members.values().any(|member| member.changes.opened) || self.has_begun();
-        // When a read-only primary is made writable again, `held` marks receivers to start that this recovery did not
+        let replaced =
+            self.members.values().any(|member| member.changes.maybe_writable) || self.past_point_of_no_return();
+        // When a read-only primary is made writable again, `needs_restore` marks receivers to start that this recovery did not
         // stop.
-        let held =
-            self.members.iter().filter(|(_, member)| member.changes.held && !replaced && !self.record.cause.reopens());
-        held.map(|(addr, _)| addr.clone()).collect()
+        let needs_restore = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.changes.needs_restore && !replaced && !self.record.cause.reopens());
+        needs_restore.map(|(addr, _)| addr.clone()).collect()
     }
 
     /// Checks whether the recovery went too far to be undone by starting receivers, or to be replaced by a new
@@ -27,13 +30,15 @@ impl Machine {
     /// the user and is never recreated.
     #[must_use]
     pub fn left_halfway(&self) -> bool {
-        let led =
-            self.members.values().any(|member| member.changes.moved || member.changes.opened || member.epoch_sent());
+        let changed = self
+            .members
+            .values()
+            .any(|member| member.changes.repointed || member.changes.maybe_writable || member.epoch_sent());
         // A previous executor may have made the chosen server writable, even if it is read-only now.
-        let begun = led || self.has_begun();
+        let begun = changed || self.past_point_of_no_return();
         let cause = &self.record.cause;
-        let handing_over = cause.hands_over() && self.record.phase != Phase::Pending;
-        (begun || handing_over) && !cause.is_forced() && !cause.reopens()
+        let switching_over = cause.hands_over() && self.record.phase != Phase::Pending;
+        (begun || switching_over) && !cause.is_forced() && !cause.reopens()
     }
 }
 
@@ -64,16 +69,16 @@ mod tests {
         machine.step(gate, Event::Begun(Ok(())));
         assert_eq!(machine.left_stopped(), [addr("r1"), addr("r2")]);
         assert!(!machine.left_halfway());
-        machine.members.get_mut(&addr("r1")).unwrap().changes.opened = true;
+        machine.members.get_mut(&addr("r1")).unwrap().changes.maybe_writable = true;
         assert!(machine.left_stopped().is_empty() && machine.left_halfway());
         let mut record = machine.record().clone();
         (record.phase, record.new_primary) = (Phase::Fencing, Some(addr("r1")));
         let mut next = Machine::resume(record, &snapshot, &policy(), "b", (snapshot.at, 0));
         for last in [0, 1] {
             let chosen = next.members.get_mut(&addr("r1")).unwrap();
-            (chosen.link.stopped, chosen.changes.opened) = (true, false);
-            let seen = chosen.seen.as_mut().unwrap();
-            seen.executed = seen.executed.union(&transactions(2, last));
+            (chosen.link.stopped, chosen.changes.maybe_writable) = (true, false);
+            let probe = chosen.probe.as_mut().unwrap();
+            probe.executed = probe.executed.union(&transactions(2, last));
             assert_eq!(next.left_halfway(), last > 0, "{last} transactions of its own");
         }
     }

@@ -3,7 +3,7 @@
 use super::{
     Outcome, StepRecord,
     machine::{Gate, Machine, Stage},
-    member::{LastError, Member, only_from, receivers_stopped},
+    member::{LastError, Member, receivers_stopped, receives_only_from},
 };
 use crate::{
     id::ServerAddr,
@@ -18,34 +18,34 @@ impl Machine {
     ///
     /// A user or a server restart may have started a receiver that this recovery stopped. The replica can then send
     /// ACKs to the old primary again, and its known GTID set is incomplete, so it must be stopped again.
-    pub(super) fn looked(&mut self, gate: Gate, server: &ServerAddr, seen: &Observation) {
+    pub(super) fn on_replica_probed(&mut self, gate: Gate, server: &ServerAddr, probe: &Observation) {
         if *server == self.record.old_primary {
-            self.old_displaced();
+            self.on_old_displaced();
             return;
         }
-        let winner = self.record.new_primary.clone();
+        let new_primary = self.record.new_primary.clone();
         if self.stage == Stage::Reopen {
-            self.object(server, seen);
+            self.check_objection(server, probe);
         }
-        if seen.channels.iter().any(|channel| self.catches_up(server, channel)) {
+        if probe.channels.iter().any(|channel| self.is_catch_up_channel(server, channel)) {
             return;
         }
         let stage = self.stage;
         let Some(member) = self.members.get_mut(server) else { return };
-        member.settle(seen, winner.as_ref());
-        let newer = member.seen.as_ref().is_none_or(|known| seen.began() > known.at);
-        if newer && member.link.follows && stage == Stage::Promote && receivers_stopped(seen) {
+        member.apply_fresh_probe(probe, new_primary.as_ref());
+        let newer = member.probe.as_ref().is_none_or(|known| probe.began() > known.at);
+        if newer && member.link.follows && stage == Stage::Promote && receivers_stopped(probe) {
             // The replica restarted with its receiver stopped. Repoint it again: nothing else will, and the new primary
             // may be waiting for its ACK.
             (member.link.follows, member.link.stopped, member.failures) = (false, true, 0);
-            member.seen = Some(seen.clone());
+            member.probe = Some(probe.clone());
         }
-        let chosen = winner.is_some() && matches!(stage, Stage::Fence | Stage::Promote);
+        let chosen = new_primary.is_some() && matches!(stage, Stage::Fence | Stage::Promote);
         let left = member.link.stopped && !member.link.follows || member.is_exempt() && chosen;
-        if newer && left && !only_from(seen, winner.as_ref()) {
-            member.begin_anew();
-            if !self.fenced() {
-                self.fence_again(gate);
+        if newer && left && !receives_only_from(probe, new_primary.as_ref()) {
+            member.reset_link();
+            if !self.has_fencing_quorum() {
+                self.fence_again_unless_writable(gate);
             }
         }
     }
@@ -55,7 +55,7 @@ impl Machine {
             return;
         };
         let result = match result {
-            Ok(seen) if *server == self.record.old_primary && !self.record.is_old(&seen) => {
+            Ok(probe) if *server == self.record.old_primary && !self.record.is_old(&probe) => {
                 let reason = "another server has its address by now".to_owned();
                 Err(ActionError::Precondition { server: server.clone(), reason })
             }
@@ -74,37 +74,38 @@ impl Machine {
         };
         self.record.note_attempt(step, result.as_ref().err());
         if *server == self.record.old_primary {
-            self.old_acted(gate, &action, result);
+            self.on_old_acted(gate, &action, result);
             return;
         }
-        self.member_acted(gate, server, (&action, started), result);
+        self.on_member_acted(gate, server, (&action, started), result);
     }
 
-    fn member_acted(
+    fn on_member_acted(
         &mut self,
         gate: Gate,
         server: &ServerAddr,
         (action, began): (&Action, Mono),
         result: Result<Box<Observation>, ActionError>,
     ) {
-        let winner = self.record.new_primary.clone();
+        let new_primary = self.record.new_primary.clone();
         let Some(member) = self.members.get_mut(server) else {
             return;
         };
         match &result {
-            Ok(seen) => {
-                let before = member.seen.as_ref().map_or(0, |seen| seen.executed.count());
-                if seen.executed.count() != before {
+            Ok(probe) => {
+                let before = member.probe.as_ref().map_or(0, |probe| probe.executed.count());
+                if probe.executed.count() != before {
                     self.clock.progress_at = gate.now;
                 }
                 let returned = member.error.is_some();
-                let displaced = displaced(member, seen, self.record.server_uuids.get(server));
-                member.forgot = Forgot::fold(member.forgot.take(), member.seen.as_ref(), seen, returned).or(displaced);
-                member.seen = Some((**seen).clone());
+                let displaced = displaced(member, probe, self.record.server_uuids.get(server));
+                member.forgot =
+                    Forgot::fold(member.forgot.take(), member.probe.as_ref(), probe, returned).or(displaced);
+                member.probe = Some((**probe).clone());
                 member.error = None;
                 member.failures = 0;
 
-                member.done(action, seen, winner.as_ref());
+                member.on_action_succeeded(action, probe, new_primary.as_ref());
             }
             Err(error) => {
                 member.error = Some(LastError { message: error.to_string(), server_down: error.found_no_process() });
@@ -115,13 +116,13 @@ impl Machine {
         if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| result.is_ok()) {
             reopen.done.insert((server.clone(), action.name()));
         }
-        self.note_claim(server, action, began, result.as_ref().err());
+        self.track_early_lock(server, action, began, result.as_ref().err());
         if result.is_ok() {
-            self.note_ahead(server, action);
+            self.note_early_repoint(server, action);
         }
-        self.moved_after_all(server, action, result.is_ok());
-        if self.stage == Stage::Promote && winner.as_ref() == Some(server) {
-            self.winner_acted(gate, action, result.err().as_ref());
+        self.note_late_repoint(server, action, result.is_ok());
+        if self.stage == Stage::Promote && new_primary.as_ref() == Some(server) {
+            self.on_promotion_result(gate, action, result.err().as_ref());
         }
     }
 }
@@ -129,8 +130,8 @@ impl Machine {
 /// Returns a data loss marker if a replica's UUID differs from the recorded one and this process never probed the
 /// recorded server. The replica was replaced or lost its data, so it may lack commits that were acknowledged from that
 /// address.
-fn displaced(member: &Member, seen: &Observation, known: Option<&String>) -> Option<Forgot> {
-    let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
-    let displaced = !member.link.stopped && other(seen) && member.seen.as_ref().is_none_or(other);
-    displaced.then(|| Forgot { since: seen.at, acked: true, owed: None, was: known.cloned() })
+fn displaced(member: &Member, probe: &Observation, known: Option<&String>) -> Option<Forgot> {
+    let other = |probe: &Observation| known.is_some_and(|uuid| *uuid != probe.identity.uuid);
+    let displaced = !member.link.stopped && other(probe) && member.probe.as_ref().is_none_or(other);
+    displaced.then(|| Forgot { since: probe.at, acked: true, owed: None, was: known.cloned() })
 }

@@ -24,13 +24,13 @@ use crate::{
 /// Maximum wait for proof that the old primary is fenced, in milliseconds.
 const PROOF_MS: u64 = 10_000;
 /// Maximum wait for a replica to receive the old primary's last transactions, in milliseconds.
-const HAND_OVER_MS: u64 = 3000;
+const RECEIVE_MS: u64 = 3000;
 /// Duration of one wait for an applier, in milliseconds. The GTID sets are checked after each wait.
-pub(super) const HAND_OVER_SLICE_MS: u64 = 250;
+pub(super) const RECEIVE_SLICE_MS: u64 = 250;
 
 /// In-memory state of a recovery whose old primary may be alive.
 #[derive(Debug, Clone)]
-pub(super) struct Force {
+pub(super) struct Forced {
     /// The old primary is presumed dead, or it does not respond and the record states that it was fenced.
     pub(super) dead: bool,
     /// Probe of the old primary from before this executor changed anything on it.
@@ -45,74 +45,74 @@ pub(super) struct Force {
     pub(super) resumed: bool,
     /// Takeover time of an asynchronous switchover whose old primary is writable. Its writes were never blocked, or the
     /// block was undone. A probe started after this time shows whether another server was promoted.
-    pub(super) given_back: Option<Mono>,
+    pub(super) writable_at_takeover: Option<Mono>,
     /// Commits on the old primary hang, so statements that would wait for them are skipped.
     pub(super) hangs: bool,
-    pub(super) hand_over: HandOver,
+    pub(super) write_stop: WriteStop,
     /// Time at which the switchover started to block writes.
     pub(super) blocked_since: Option<Mono>,
     /// Time at which the replicas stopped receiving from the old primary. It is persisted as `timings.fenced` only with
     /// the epoch write, the point of no return. Until then the old primary may have to be made writable again while the
     /// record cannot be updated.
-    pub(super) left_at: Option<u64>,
+    pub(super) detached_at: Option<u64>,
     /// Error of the last action on the old primary, or another reason to abort the switchover.
     pub(super) error: Option<String>,
 }
 
 /// Progress of stopping writes on a live old primary and sending its last transactions to the replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum HandOver {
+pub(super) enum WriteStop {
     /// Finished, or not needed.
-    Over,
+    Finished,
     /// The old primary is still writable while the candidate catches up and its promotion lock is taken.
-    Prepares,
+    Preparing,
     /// The statement that blocks writes was sent.
-    Asked,
+    Requested,
     /// Waiting, since the given time, for the replicas to receive this GTID set.
-    Sends(GtidSet, Mono),
+    Draining(GtidSet, Mono),
 }
 
-impl Force {
-    /// Returns the initial state, or `None` if the cause is a dead primary. `seen` is the latest probe of the old
-    /// primary, and `answers` is whether it currently responds.
-    pub(super) fn of(record: &Recovery, seen: Option<&Observation>, answers: bool) -> Option<Self> {
+impl Forced {
+    /// Returns the initial state, or `None` if the cause is a dead primary. `probe` is the latest probe of the old
+    /// primary, and `responds` is whether it currently responds.
+    pub(super) fn of(record: &Recovery, probe: Option<&Observation>, responds: bool) -> Option<Self> {
         record.cause.spares_the_living().then(|| Self {
-            dead: record.stored().closed && !answers,
-            before: seen.cloned(),
+            dead: record.stored().closed && !responds,
+            before: probe.cloned(),
             after: None,
             fenced_at: None,
             touched: false,
             resumed: false,
-            given_back: None,
+            writable_at_takeover: None,
             hangs: false,
-            hand_over: HandOver::Over,
+            write_stop: WriteStop::Finished,
             blocked_since: None,
-            left_at: None,
+            detached_at: None,
             error: None,
         })
     }
 
     /// Checks whether the old primary may still accept writes because the write block is not confirmed yet.
-    pub(super) fn still_serves(&self) -> bool {
-        matches!(self.hand_over, HandOver::Prepares | HandOver::Asked)
+    pub(super) fn old_may_accept_writes(&self) -> bool {
+        matches!(self.write_stop, WriteStop::Preparing | WriteStop::Requested)
     }
 }
 
 impl Machine {
     /// Records that probes show the old primary of a forced failover or switchover to be dead.
     pub fn presume_dead(&mut self) {
-        if let Some(force) = &mut self.force {
-            (force.dead, self.record.old_primary_dead) = (true, true);
+        if let Some(forced) = &mut self.forced {
+            (forced.dead, self.record.old_primary_dead) = (true, true);
         }
     }
 
     /// Records whether probes show that commits hang on a responsive old primary.
     pub fn note_stall(&mut self, snapshot: &Snapshot) {
         let old = &self.record.old_primary;
-        let sure = |seen: &Observation| snapshot.servers.get(old)?.stall.map(|stall| stall.is_sure(seen.at));
-        let hangs = snapshot.servers.get(old).and_then(|state| sure(state.answering()?)).unwrap_or_default();
-        let Some(force) = &mut self.force else { return };
-        force.hangs = hangs;
+        let stalled = |probe: &Observation| snapshot.servers.get(old)?.stall.map(|stall| stall.is_sure(probe.at));
+        let hangs = snapshot.servers.get(old).and_then(|state| stalled(state.answering()?)).unwrap_or_default();
+        let Some(forced) = &mut self.forced else { return };
+        forced.hangs = hangs;
         if hangs && self.record.evidence.is_empty() {
             let saw = "commits hang: it is fenced at once, and not asked to refuse writes first".to_owned();
             self.record.evidence.push(Evidence { server: old.clone(), saw, at_ms: 0 });
@@ -122,32 +122,32 @@ impl Machine {
     /// Withdraws the presumption that the old primary is dead, because it has responded. The change is persisted so
     /// that a later executor does not rely on the presumption either.
     pub(super) fn presume_alive(&mut self, effects: &mut Vec<Effect>) {
-        if self.record.old_primary_dead && !matches!(self.stage, Stage::Begin | Stage::Leave | Stage::Done) {
+        if self.record.old_primary_dead && !matches!(self.stage, Stage::Begin | Stage::Handoff | Stage::Done) {
             effects.push(Effect::Save);
         }
-        if let Some(force) = &mut self.force {
-            (force.dead, self.record.old_primary_dead) = (false, false);
+        if let Some(forced) = &mut self.forced {
+            (forced.dead, self.record.old_primary_dead) = (false, false);
         }
     }
 
     /// Starts fencing an old primary that may be alive. Returns true if the receivers must keep running for now, to get
     /// its last transactions.
-    pub(super) fn enter_forcing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
-        if self.ask_to_hand_over(gate, effects) {
+    pub(super) fn enter_forced_fencing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        if self.start_switchover(gate, effects) {
             return true;
         }
         let may_have_more = !self.old.down && !self.old.fenced;
-        let Some(force) = &mut self.force else { return false };
-        let waits_for_nobody = self.durability.wait_count == 0 && self.record.cause.is_forced();
-        if let Some(before) = force.before.as_ref().filter(|_| may_have_more && !force.dead && waits_for_nobody) {
-            if !force.hangs {
-                force.hand_over = HandOver::Asked;
-                self.touch(gate, Action::SetReadOnly, effects);
+        let Some(forced) = &mut self.forced else { return false };
+        let forced_async = self.durability.wait_count == 0 && self.record.cause.is_forced();
+        if let Some(before) = forced.before.as_ref().filter(|_| may_have_more && !forced.dead && forced_async) {
+            if !forced.hangs {
+                forced.write_stop = WriteStop::Requested;
+                self.act_on_old(gate, Action::SetReadOnly, effects);
                 return true;
             }
             // Setting `read_only` would block behind the hung commits. Wait only for the transactions that are already
             // committed.
-            force.hand_over = HandOver::Sends(before.executed.clone(), gate.now);
+            forced.write_stop = WriteStop::Draining(before.executed.clone(), gate.now);
             return true;
         }
         self.fence_forced(gate, effects);
@@ -155,42 +155,45 @@ impl Machine {
     }
 
     /// Advances the fencing of an old primary that may be alive. Returns true if stopping the receivers may proceed.
-    pub(super) fn advance_forcing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
-        let Some(force) = &self.force else { return true };
+    pub(super) fn advance_forced_fencing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let Some(forced) = &self.forced else { return true };
         // Refuse the recovery if the fence is not proven in time. If a chosen server may have been written to, aborting
         // is unsafe, so keep retrying the fence.
-        if gate.now.since_ms(self.clock.stage_since) >= PROOF_MS && !self.fence_holds() && self.untouched() {
-            self.give_up(Phase::Refused, self.unproven(), gate, effects);
+        if gate.now.since_ms(self.clock.stage_since) >= PROOF_MS
+            && !self.old_is_fenced()
+            && self.chosen_servers_unwritten()
+        {
+            self.abort(Phase::Refused, self.describe_unproven_fence(), gate, effects);
             return false;
         }
-        match force.hand_over.clone() {
-            HandOver::Prepares => {
-                self.prepare(gate, effects);
+        match forced.write_stop.clone() {
+            WriteStop::Preparing => {
+                self.prepare_switchover(gate, effects);
                 false
             }
-            HandOver::Asked => {
+            WriteStop::Requested => {
                 // Blocking writes failed, and the switchover could not be aborted. Continue by fencing.
-                let declined = force.error.is_some() && !self.in_flight.contains_key(&self.record.old_primary);
+                let declined = forced.error.is_some() && !self.in_flight.contains_key(&self.record.old_primary);
                 if declined || !holds(Rule::WritesStopFirst) {
-                    self.end_hand_over(gate, effects);
+                    self.end_write_stop(gate, effects);
                 }
                 false
             }
-            HandOver::Sends(set, since) => {
-                let returns = self.record.cause.hands_over() && !self.has_begun();
-                let received = self.received(&set) || !holds(Rule::HandsOverAll);
+            WriteStop::Draining(set, since) => {
+                let returns = self.record.cause.hands_over() && !self.past_point_of_no_return();
+                let received = self.was_received(&set) || !holds(Rule::HandsOverAll);
                 // A switchover also needs a response from the candidate after writes were blocked. If the replicas
                 // moved to a dead candidate and back, the old primary could take a second to process their ACKs again.
-                let ready = received && (!returns || self.answered_since(since));
-                if !ready && (returns || gate.now.since_ms(since) < HAND_OVER_MS) {
+                let ready = received && (!returns || self.candidate_responded_since(since));
+                if !ready && (returns || gate.now.since_ms(since) < RECEIVE_MS) {
                     self.wait_for_replicas(gate, &set, effects);
                 } else {
-                    self.end_hand_over(gate, effects);
+                    self.end_write_stop(gate, effects);
                 }
                 false
             }
-            HandOver::Over => {
-                if gate.now >= self.clock.retry_at && !self.spares_old(gate) {
+            WriteStop::Finished => {
+                if gate.now >= self.clock.retry_at && !self.postpones_direct_fence(gate) {
                     self.fence_forced(gate, effects);
                 }
                 true
@@ -198,17 +201,17 @@ impl Machine {
         }
     }
 
-    fn end_hand_over(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+    fn end_write_stop(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         // Every replica must be stopped next, and a server runs one action at a time, so wait until none is busy.
         if self.members.keys().any(|addr| self.in_flight.contains_key(addr)) {
             return;
         }
-        if let Some(force) = &mut self.force {
-            force.hand_over = HandOver::Over;
+        if let Some(forced) = &mut self.forced {
+            forced.write_stop = WriteStop::Finished;
         }
         self.clock.stage_since = gate.now;
         self.stop_receivers(gate, effects);
-        if !self.spares_old(gate) {
+        if !self.postpones_direct_fence(gate) {
             self.fence_forced(gate, effects);
         }
     }
@@ -219,16 +222,16 @@ impl Machine {
         let open = open.filter(|addr| !self.in_flight.contains_key(*addr)).filter(wanted);
         let open: Vec<_> = open.cloned().collect();
         for addr in open.iter().filter(|_| gate.now >= self.clock.retry_at).collect::<Vec<_>>() {
-            let wait = Action::WaitApplied { set: set.clone(), wait_ms: HAND_OVER_SLICE_MS };
-            self.act(gate, addr, wait, HAND_OVER_SLICE_MS.saturating_add(ACTION_MS), effects);
+            let wait = Action::WaitApplied { set: set.clone(), wait_ms: RECEIVE_SLICE_MS };
+            self.act(gate, addr, wait, RECEIVE_SLICE_MS.saturating_add(ACTION_MS), effects);
         }
     }
 
     /// Checks whether `set` was received by the requested candidate or, if there is none, by any replica.
-    fn received(&self, set: &GtidSet) -> bool {
+    fn was_received(&self, set: &GtidSet) -> bool {
         let has = |addr: &ServerAddr| {
-            let seen = self.members.get(addr).and_then(|member| member.seen.as_ref());
-            seen.is_some_and(|seen| seen.total().contains(set))
+            let probe = self.members.get(addr).and_then(|member| member.probe.as_ref());
+            probe.is_some_and(|probe| probe.total().contains(set))
         };
         match &self.record.candidate {
             Some(candidate) => has(candidate),
@@ -237,39 +240,39 @@ impl Machine {
     }
 
     /// Checks whether the requested candidate has responded to a probe started at or after `since`.
-    fn answered_since(&self, since: Mono) -> bool {
-        let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next)?.seen.as_ref());
-        next.is_none_or(|seen| seen.began() >= since)
+    fn candidate_responded_since(&self, since: Mono) -> bool {
+        let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next)?.probe.as_ref());
+        next.is_none_or(|probe| probe.began() >= since)
     }
 
     fn fence_forced(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if !self.old.fenced && !self.old.down && !self.in_flight.contains_key(&self.record.old_primary) {
-            self.touch(gate, Action::Fence, effects);
+            self.act_on_old(gate, Action::Fence, effects);
         }
     }
 
-    fn touch(&mut self, gate: Gate, action: Action, effects: &mut Vec<Effect>) {
-        if let Some(force) = &mut self.force {
-            force.touched = true;
+    fn act_on_old(&mut self, gate: Gate, action: Action, effects: &mut Vec<Effect>) {
+        if let Some(forced) = &mut self.forced {
+            forced.touched = true;
         }
         let old = self.record.old_primary.clone();
         self.act(gate, &old, action, ACTION_MS, effects);
     }
 
-    fn unproven(&self) -> String {
-        let (old, stopped) = (&self.record.old_primary, self.stopped());
-        let why = match self.force.as_ref().and_then(|force| force.error.as_ref()) {
+    fn describe_unproven_fence(&self) -> String {
+        let (old, stopped) = (&self.record.old_primary, self.stopped_replicas());
+        let why = match self.forced.as_ref().and_then(|forced| forced.error.as_ref()) {
             Some(error) => format!("fencing it failed: {error}"),
             None => "it does not answer".to_owned(),
         };
         if stopped.is_empty() {
             return format!("no replica answers, and {old} was not fenced: {why}");
         }
-        let dead = self.force.as_ref().is_some_and(|force| force.dead);
+        let dead = self.forced.as_ref().is_some_and(|forced| forced.dead);
         match self.durability.fence_needs() {
             needs if dead => {
                 let acked = |addr: &&&ServerAddr| self.durability.ackers.contains(**addr);
-                let stopped = self.vouching().iter().filter(acked).count();
+                let stopped = self.quorum_members().iter().filter(acked).count();
                 format!(
                     "{stopped} of the {needs} replicas answer that must be stopped: {old} may have acknowledged more"
                 )

@@ -23,8 +23,8 @@ impl Machine {
         self.record.lossless = self.durability.lossless;
         let at_ms = i64::try_from(snapshot.at.since_ms(self.clock.first_sign)).unwrap_or(i64::MAX);
         let saw = "is gone for good, as a person vouches".to_owned();
-        let vouched = |server: &ServerAddr| Evidence { server: server.clone(), saw: saw.clone(), at_ms };
-        self.record.evidence.extend(gone.iter().map(vouched));
+        let declared_gone = |server: &ServerAddr| Evidence { server: server.clone(), saw: saw.clone(), at_ms };
+        self.record.evidence.extend(gone.iter().map(declared_gone));
         self.policy = policy.clone();
         if self.stage == Stage::Fence {
             self.persisted.retry_at.get_or_insert(self.clock.stage_since);

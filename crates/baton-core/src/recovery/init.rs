@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Cause, Part, Phase, Recovery, Timings,
-    forced::Force,
+    forced::Forced,
     job::Handoff,
     machine::{Clock, Machine, Stage},
     member::{Member, PromotionWrites, receivers_stopped},
@@ -87,9 +87,9 @@ impl Machine {
         let old_primary = cause.server.clone();
         let durability = Durability::found(snapshot, &old_primary);
         let record = Recovery {
-            old_primary_set: set_of(snapshot, &old_primary),
-            old_primary_uuid: uuid_of(snapshot, &old_primary),
-            server_uuids: uuids_of(snapshot, &old_primary),
+            old_primary_set: last_executed_set(snapshot, &old_primary),
+            old_primary_uuid: server_uuid(snapshot, &old_primary),
+            server_uuids: other_server_uuids(snapshot, &old_primary),
             ackers: durability.ackers.iter().cloned().collect(),
             unknown_ackers: durability.unknown_ackers,
             wait_count: durability.wait_count,
@@ -98,17 +98,18 @@ impl Machine {
             ..Recovery::intent(Part::Primary, epoch, executor, cause)
         };
         let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
-        machine.note_resting();
+        machine.note_stopped_for_maintenance();
         machine
     }
 
     /// Records the replicas under maintenance whose receivers are already stopped. Later they could not be
     /// distinguished from those that this recovery stops.
-    fn note_resting(&mut self) {
+    fn note_stopped_for_maintenance(&mut self) {
         for (addr, member) in &mut self.members {
-            member.rests = self.policy.rests(addr).is_some() && member.seen.as_ref().is_some_and(receivers_stopped);
+            member.in_maintenance =
+                self.policy.rests(addr).is_some() && member.probe.as_ref().is_some_and(receivers_stopped);
         }
-        let resting = self.members.iter().filter(|(_, member)| member.rests);
+        let resting = self.members.iter().filter(|(_, member)| member.in_maintenance);
         self.record.resting_replicas = resting.map(|(addr, _)| addr.clone()).collect();
     }
 
@@ -133,57 +134,57 @@ impl Machine {
         let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
         (machine.record.executor, machine.persisted.old_fenced_or_dead, machine.former_addrs) =
             (executor.to_owned(), closed_stored, left);
-        machine.record.old_primary_dead &= machine.force.as_ref().is_some_and(|force| force.dead);
-        let led_off = machine.led_off();
+        machine.record.old_primary_dead &= machine.forced.as_ref().is_some_and(|forced| forced.dead);
+        let detached = machine.detached_replicas();
         for (addr, member) in &mut machine.members {
-            member.doubt(since, snapshot.at);
+            member.require_fresh_probe(since, snapshot.at);
             // The previous executor may have written to any of these servers.
             member.changes.promotion = PromotionWrites::Possible;
-            member.changes.held = machine.record.cause.hands_over() && led_off.contains(addr);
+            member.changes.needs_restore = machine.record.cause.hands_over() && detached.contains(addr);
         }
-        if let Some(force) = &mut machine.force {
-            force.resumed = true;
+        if let Some(forced) = &mut machine.forced {
+            forced.resumed = true;
             // Only without semi-sync does a probe of the chosen server show all its transactions. With semi-sync, its
             // replicas may have one that it has not committed yet.
             let back = machine.record.cause.hands_over() && machine.record.wait_count == 0;
-            force.given_back = machine.old.writable.as_ref().filter(|_| back).map(|_| since);
+            forced.writable_at_takeover = machine.old.writable.as_ref().filter(|_| back).map(|_| since);
         }
         let chosen = machine.record.new_primary.as_ref();
         if let Some(member) = chosen.and_then(|addr| machine.members.get_mut(addr)) {
-            member.changes.opened = true;
+            member.changes.maybe_writable = true;
         }
         machine
     }
 
     /// Returns the replicas that receive nothing from the old primary. The previous executor may have stopped or
     /// repointed them.
-    fn led_off(&self) -> BTreeSet<ServerAddr> {
-        let gets_nothing = |seen: &Observation| receivers_stopped(seen) || self.is_moved(seen);
-        let led_off = |member: &Member| !member.rests && member.seen.as_ref().is_some_and(gets_nothing);
-        self.members.iter().filter(|(_, member)| led_off(member)).map(|(addr, _)| addr.clone()).collect()
+    fn detached_replicas(&self) -> BTreeSet<ServerAddr> {
+        let gets_nothing = |probe: &Observation| receivers_stopped(probe) || self.is_repointed(probe);
+        let detached = |member: &Member| !member.in_maintenance && member.probe.as_ref().is_some_and(gets_nothing);
+        self.members.iter().filter(|(_, member)| detached(member)).map(|(addr, _)| addr.clone()).collect()
     }
 
     fn build(record: Recovery, snapshot: &Snapshot, policy: &Policy, durability: Durability, first_sign: Mono) -> Self {
         let known = snapshot.replicas_of(&record.old_primary).into_iter().map(|(addr, _)| addr);
         // Also match replicas by source UUID. If the old primary's pod was recreated and failed again, the record and
         // the snapshot have different addresses for it.
-        let of_old = |seen: &Observation| {
+        let of_old = |probe: &Observation| {
             let uuid = record.old_primary_uuid.as_ref();
-            uuid.is_some() && seen.channels.iter().any(|channel| channel.source_uuid.as_ref() == uuid)
+            uuid.is_some() && probe.channels.iter().any(|channel| channel.source_uuid.as_ref() == uuid)
         };
         let also = |(addr, state): (_, &ServerState)| state.last.as_ref().is_some_and(of_old).then_some(addr);
         let from_record = record.ackers.iter().chain(&record.new_primary);
-        let judged = record.candidates.iter().map(|candidate| &candidate.server);
+        let evaluated = record.candidates.iter().map(|candidate| &candidate.server);
         let members = known
             .chain(snapshot.servers.iter().filter_map(also))
             .chain(from_record)
-            .chain(judged)
+            .chain(evaluated)
             .filter(|addr| **addr != record.old_primary)
             // Leave out a server that is being rebuilt. If it was a semi-sync replica, it counts as an unreachable one.
             .filter(|addr| !policy.rebuilding.contains(*addr) || record.new_primary.as_ref() == Some(*addr))
             .map(|addr| {
-                let mut member = Member::known(snapshot, addr, record.new_primary.as_ref());
-                member.rests = record.resting_replicas.contains(addr) && policy.rests(addr).is_some();
+                let mut member = Member::from_snapshot(snapshot, addr, record.new_primary.as_ref());
+                member.in_maintenance = record.resting_replicas.contains(addr) && policy.rests(addr).is_some();
                 (addr.clone(), member)
             })
             .collect();
@@ -194,7 +195,7 @@ impl Machine {
         let reopens = record.cause.reopens();
         let old = OldPrimaryState {
             before_failure: snapshot.last(&record.old_primary).filter(|_| answering.is_none() || reopens).cloned(),
-            writable: answering.filter(|seen| seen.settings.writable()).cloned(),
+            writable: answering.filter(|probe| probe.settings.writable()).cloned(),
             down: old_state.is_some_and(|state| refused(state.reach())),
             ..OldPrimaryState::default()
         };
@@ -209,7 +210,7 @@ impl Machine {
         };
         let now = snapshot.at;
         Self {
-            force: Force::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
+            forced: Forced::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
             record,
             policy: policy.clone(),
             durability,
@@ -230,17 +231,17 @@ impl Machine {
 }
 
 /// Returns a server's last known executed set, unless it is too long to persist.
-fn set_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<GtidSet> {
-    let set = snapshot.last(server).map(|seen| seen.executed.clone());
+fn last_executed_set(snapshot: &Snapshot, server: &ServerAddr) -> Option<GtidSet> {
+    let set = snapshot.last(server).map(|probe| probe.executed.clone());
     set.filter(|set| set.to_string().len() <= Recovery::SET_LEN_MAX)
 }
 
 /// Returns a server's `server_uuid`: from its own probe, or else from its replicas if they all agree.
-fn uuid_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<String> {
-    let own = snapshot.last(server).map(|seen| seen.identity.uuid.clone());
-    let told = || {
+fn server_uuid(snapshot: &Snapshot, server: &ServerAddr) -> Option<String> {
+    let own = snapshot.last(server).map(|probe| probe.identity.uuid.clone());
+    let from_replicas = || {
         let replicas = snapshot.replicas_of(server).into_iter().filter_map(|(_, state)| state.last.as_ref());
-        let channels = replicas.flat_map(|seen| &seen.channels);
+        let channels = replicas.flat_map(|probe| &probe.channels);
         let of = channels.filter(|channel| snapshot.source_of(channel) == Some(server));
         let mut uuids: Vec<_> = of.filter_map(|channel| channel.source_uuid.as_ref()).collect();
         uuids.dedup();
@@ -249,14 +250,14 @@ fn uuid_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<String> {
             _ => None,
         }
     };
-    own.or_else(told)
+    own.or_else(from_replicas)
 }
 
 /// Returns the known UUIDs of all servers except the primary, by address.
 ///
 /// Servers that take no part in the recovery are included. One may have the same identity as a failed server (MariaDB
 /// has only a numeric `server_id`), and must not be mistaken for that server at a new address.
-fn uuids_of(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<ServerAddr, String> {
+fn other_server_uuids(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<ServerAddr, String> {
     let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary);
     let known =
         |(addr, state): (&ServerAddr, &ServerState)| Some((addr.clone(), state.last.as_ref()?.identity.uuid.clone()));
@@ -272,7 +273,7 @@ mod tests {
     fn uuid_of_an_unprobed_primary_comes_from_its_replicas() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
-        let of = |cluster: &Cluster| uuid_of(&cluster.snapshot, &addr("p"));
+        let of = |cluster: &Cluster| server_uuid(&cluster.snapshot, &addr("p"));
         assert_eq!(of(&cluster), Some(uuid(1)));
         cluster.snapshot.servers.get_mut(&addr("p")).unwrap().last = None;
         assert_eq!(of(&cluster), Some(uuid(1)), "its replicas name it");

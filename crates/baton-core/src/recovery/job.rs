@@ -65,20 +65,20 @@ impl Machine {
     /// filters belong to the cluster, or the fact that commits hang.
     #[must_use]
     pub fn tells_all(&self) -> bool {
-        let asked = |member: &Member| member.seen.as_ref().is_some_and(|seen| seen.facts.decide());
-        let untidy = |seen: &Observation| !seen.outside.channels.is_empty() || !seen.filters().is_empty();
+        let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|probe| probe.facts.decide());
+        let has_foreign_setup = |probe: &Observation| !probe.outside.channels.is_empty() || !probe.filters().is_empty();
         if self
             .members
             .values()
-            .filter_map(|member| member.seen.as_ref())
+            .filter_map(|member| member.probe.as_ref())
             .chain(&self.old.before_failure)
             .chain(&self.old.writable)
-            .any(untidy)
+            .any(has_foreign_setup)
         {
             return false;
         }
-        let hangs = self.force.as_ref().is_some_and(|force| force.hangs);
-        if hangs || self.members.values().any(|member| member.forgot.is_some() || asked(member)) {
+        let hangs = self.forced.as_ref().is_some_and(|forced| forced.hangs);
+        if hangs || self.members.values().any(|member| member.forgot.is_some() || has_query_results(member)) {
             return false;
         }
         let Some(old) = &self.old.before_failure else { return true };
@@ -99,21 +99,21 @@ impl Machine {
         self.handoff.barred = barred;
     }
 
-    fn leaves(&self) -> Option<When> {
+    fn planned_handoff(&self) -> Option<When> {
         let usable = self.record.job.as_ref().is_some_and(|job| job.problem.is_empty());
         self.handoff.when.filter(|_| usable)
     }
 
-    pub(super) fn leaves_at_once(&self) -> bool {
-        self.leaves() == Some(When::AtOnce)
+    pub(super) fn hands_off_at_once(&self) -> bool {
+        self.planned_handoff() == Some(When::AtOnce)
     }
 
-    pub(super) fn leaves_when_writable(&self) -> bool {
-        self.leaves().is_some()
+    pub(super) fn hands_off_when_writable(&self) -> bool {
+        self.planned_handoff().is_some()
     }
 
     pub(super) fn start_job(&mut self, effects: &mut Vec<Effect>) {
-        if self.leaves().is_some() {
+        if self.planned_handoff().is_some() {
             effects.push(Effect::StartJob);
         }
     }
@@ -124,15 +124,15 @@ impl Machine {
             (Err(_), None) => {}
             (Err(reason), Some(job)) => {
                 job.problem = reason;
-                if self.stage == Stage::Leave {
-                    self.stay(gate, effects);
+                if self.stage == Stage::Handoff {
+                    self.continue_without_job(gate, effects);
                 }
             }
         }
     }
 
     /// Continues the recovery in the leader because the Job could not be created.
-    fn stay(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+    fn continue_without_job(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.record.phase.promoted() {
             self.enter_completing(gate, effects);
         } else {
@@ -140,7 +140,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn advance_leaving(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+    pub(super) fn advance_handoff(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let due = matches!(self.handoff.progress, Progress::JobCreated | Progress::Sent);
         let idle = self.in_flight.is_empty() && !self.routing.in_flight && !self.handoff.barred;
         if due && idle && gate.now >= self.clock.retry_at {
@@ -152,17 +152,17 @@ impl Machine {
     /// Checks whether the leader may still fence the old primary while a handoff is pending: the new primary is
     /// writable, and the handoff write has not been sent.
     pub(super) fn may_still_fence(&self) -> bool {
-        self.stage == Stage::Leave && self.record.phase.promoted() && !self.handoff.write_sent()
+        self.stage == Stage::Handoff && self.record.phase.promoted() && !self.handoff.write_sent()
     }
 
     /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
     /// state.
     #[must_use]
     pub fn may_be_left(&self) -> bool {
-        self.stage == Stage::Leave && self.handoff.write_sent()
+        self.stage == Stage::Handoff && self.handoff.write_sent()
     }
 
-    pub(super) fn on_left(&mut self, gate: Gate, done: bool, effects: &mut Vec<Effect>) {
+    pub(super) fn on_handed_off(&mut self, gate: Gate, done: bool, effects: &mut Vec<Effect>) {
         if self.handoff.progress == Progress::Writing {
             self.handoff.progress = Progress::Sent;
         }

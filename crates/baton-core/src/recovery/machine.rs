@@ -29,7 +29,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Phase, Recovery, Stored, forced::Force, job::Handoff, member::Member, old_primary::OldPrimaryState,
+    Phase, Recovery, Stored, forced::Forced, job::Handoff, member::Member, old_primary::OldPrimaryState,
     persist::Persisted, promote::Promotion, reopen::Reopening, route::Routing, select::Selection,
 };
 use crate::{
@@ -121,7 +121,7 @@ pub(super) enum Stage {
     Route,
     Complete,
     /// The record is being handed off to a Job.
-    Leave,
+    Handoff,
     /// Stopped receivers are being restarted, without a promotion. The record then ends in this phase.
     Restore(Phase),
     /// The old primary is being made writable again. `Restore` follows.
@@ -146,7 +146,7 @@ pub struct Machine {
     /// Action in flight on each server, with its start time.
     pub(super) in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     /// Set if the old primary may be alive: in a forced failover, a switchover, or a failover for stalled commits.
-    pub(super) force: Option<Force>,
+    pub(super) forced: Option<Forced>,
     pub(super) selection: Selection,
     pub(super) promotion: Promotion,
     pub(super) routing: Routing,
@@ -195,12 +195,12 @@ impl Machine {
             Event::Vetoed(reason) => self.on_vetoed(gate, reason, &mut effects),
             Event::Saved(stored, result) => self.on_saved(gate, stored, result.is_ok()),
             Event::JobStarted(result) => self.on_job_started(gate, result, &mut effects),
-            Event::Left(result) => self.on_left(gate, result.is_ok(), &mut effects),
-            Event::Routed(Some(to), result) if self.leads_back(&to) => self.on_led_back(gate, result.is_ok()),
+            Event::Left(result) => self.on_handed_off(gate, result.is_ok(), &mut effects),
+            Event::Routed(Some(to), result) if self.is_route_back(&to) => self.on_routed_back(gate, result.is_ok()),
             Event::Routed(target, result) => self.on_routed(gate, target.as_ref(), result, &mut effects),
             Event::Acted(server, result) => self.on_acted(gate, &server, result),
-            Event::OldAnswers(seen) => self.old_answers(gate, *seen, &mut effects),
-            Event::Looked(server, seen) => self.looked(gate, &server, &seen),
+            Event::OldAnswers(probe) => self.on_old_probed(gate, *probe, &mut effects),
+            Event::Looked(server, probe) => self.on_replica_probed(gate, &server, &probe),
             Event::Tick => {}
         }
         self.advance(gate, &mut effects);
@@ -221,14 +221,14 @@ impl Machine {
                 self.start_job(effects);
             }
             _ => {
-                self.enter_first(gate, effects);
+                self.enter_first_stage(gate, effects);
                 self.start_job(effects);
             }
         }
     }
 
     /// Enters the first stage after the record has been persisted.
-    pub(super) fn enter_first(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+    pub(super) fn enter_first_stage(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         match self.record.cause.reopens() {
             true => self.enter_reopening(Phase::Succeeded, gate, effects),
             false => self.enter_fencing(gate, effects),
@@ -241,9 +241,9 @@ impl Machine {
             self.persisted.retry_at = None;
             effects.push(Effect::Save);
         }
-        self.give_up_handing_over(gate, effects);
+        self.abort_failed_switchover(gate, effects);
         if matches!(self.stage, Stage::Fence | Stage::Promote) {
-            self.withdraw(gate, effects);
+            self.withdraw_route(gate, effects);
         }
         match self.stage {
             Stage::Begin | Stage::Done => {}
@@ -251,7 +251,7 @@ impl Machine {
             Stage::Promote => self.advance_promotion(gate, effects),
             Stage::Route => self.advance_routing(gate, effects),
             Stage::Complete => self.advance_completion(gate, effects),
-            Stage::Leave => self.advance_leaving(gate, effects),
+            Stage::Handoff => self.advance_handoff(gate, effects),
             Stage::Restore(phase) => self.advance_restoring(phase, gate, effects),
             Stage::Reopen => self.advance_reopening(gate, effects),
         }
@@ -263,7 +263,7 @@ impl Machine {
         gate: Gate,
         server: &ServerAddr,
         action: Action,
-        budget_ms: u64,
+        timeout_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
         if self.in_flight.contains_key(server) {
@@ -273,14 +273,14 @@ impl Machine {
             if matches!(action, Action::WriteEpoch { .. }) {
                 // The epoch write is the point of no return. Persist that the old primary is fenced, so that a later
                 // executor does not wait for it.
-                let left_at = self.force.as_mut().and_then(|force| force.left_at.take());
-                effects.extend(left_at.map(|_| Effect::Save));
-                self.record.timings.fenced = self.record.timings.fenced.or(left_at);
+                let detached_at = self.forced.as_mut().and_then(|forced| forced.detached_at.take());
+                effects.extend(detached_at.map(|_| Effect::Save));
+                self.record.timings.fenced = self.record.timings.fenced.or(detached_at);
             }
             member.note_sent(&action);
         }
         self.in_flight.insert(server.clone(), (action.clone(), gate.now));
-        effects.push(Effect::Act(server.clone(), action, budget_ms));
+        effects.push(Effect::Act(server.clone(), action, timeout_ms));
     }
 
     pub(super) fn enter(&mut self, stage: Stage, phase: Phase, gate: Gate) {

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Time for which the final write of the record is retried, in milliseconds.
-const CLOSE_MS: u64 = 10_000;
+const FINAL_SAVE_MS: u64 = 10_000;
 
 /// Facts that an executor relies on when it resumes a recovery from its record.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,10 +57,10 @@ impl Machine {
             Ok(()) => {
                 self.record.timings.recorded = Some(self.elapsed(gate));
                 self.start_job(effects);
-                if self.leaves_at_once() {
-                    self.enter(Stage::Leave, Phase::Pending, gate);
+                if self.hands_off_at_once() {
+                    self.enter(Stage::Handoff, Phase::Pending, gate);
                 } else {
-                    self.enter_first(gate, effects);
+                    self.enter_first_stage(gate, effects);
                 }
             }
             // No server was changed, so there is nothing to restore.
@@ -82,7 +82,7 @@ impl Machine {
     pub(super) fn on_saved(&mut self, gate: Gate, stored: Stored, done: bool) {
         // Retry the final write too: a record that stays unfinished would be resumed by the next executor that reads
         // it.
-        let closing = self.stage == Stage::Done && gate.now.since_ms(self.clock.stage_since) < CLOSE_MS;
+        let closing = self.stage == Stage::Done && gate.now.since_ms(self.clock.stage_since) < FINAL_SAVE_MS;
         // A failed write may or may not have been applied, so either version of the record may be the persisted one.
         self.persisted.old_fenced_or_dead = stored.closed || self.persisted.old_fenced_or_dead && !done;
         if done {

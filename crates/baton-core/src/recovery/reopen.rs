@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::{
     Phase,
     machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
-    old_primary::SHOWS_MS,
+    old_primary::PROBE_AGE_MAX_MS,
     promote::EPOCH_WAIT_MS,
 };
 use crate::{
@@ -32,7 +32,7 @@ const SILENCE_MS: u64 = 3000;
 #[derive(Debug, Clone)]
 pub(super) struct Reopening {
     /// Set once the `Reopen` stage has been entered.
-    pub(super) attempt: Option<Reopen>,
+    pub(super) attempt: Option<ReopenAttempt>,
     /// Persisted semi-sync membership of the primary, if Baton manages semi-sync.
     pub(super) membership: Option<Membership>,
     /// Reason why the read-only primary must not be made writable again.
@@ -41,26 +41,26 @@ pub(super) struct Reopening {
 
 /// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
 #[derive(Debug, Clone)]
-pub(super) struct Reopen {
+pub(super) struct ReopenAttempt {
     /// Phase in which the recovery ends afterward.
     pub(super) phase: Phase,
-    pub(super) step: Step,
+    pub(super) step: ReopenStep,
     /// Probe returned by the last action on the old primary.
-    pub(super) seen: Option<Observation>,
+    pub(super) probe: Option<Observation>,
     pub(super) error: Option<String>,
     /// Time since which the old primary has not responded.
     pub(super) silent_since: Option<Mono>,
     /// The old primary has failed in the meantime.
     pub(super) gone: bool,
     /// The epoch write was sent, and may be waiting for a semi-sync ACK.
-    pub(super) told: bool,
+    pub(super) epoch_sent: bool,
     /// Actions that succeeded, as (replica, action name). Each needs to run only once.
     pub(super) done: BTreeSet<(ServerAddr, &'static str)>,
 }
 
 /// Next step in making the old primary writable again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum ReopenStep {
     /// Turn `offline_mode` off so that replicas and administrators can connect. The server stays read-only.
     Open,
     Claim,
@@ -75,18 +75,20 @@ impl Machine {
     /// replicas.
     pub(super) fn old_must_be_reopened(&self) -> bool {
         let fenced = |old: &Observation| self.old.was_writable || old.settings.offline_mode;
-        let woke = || !self.old.down && self.old_lacks_nothing().is_some_and(fenced);
-        self.force.as_ref().map_or_else(woke, |force| force.touched)
+        let came_back = || !self.old.down && self.old_covering_replicas().is_some_and(fenced);
+        self.forced.as_ref().map_or_else(came_back, |forced| forced.touched)
     }
 
     /// Checks whether an old primary that came back and was fenced by this recovery can remain the primary. A current
     /// probe must show all its known transactions, enough replicas must be available to send it ACKs, and no chosen
     /// server may have been written to.
-    pub(super) fn old_can_go_on(&self, now: Mono) -> bool {
-        let back = self.old_lacks_nothing().is_some_and(|old| now.since_ms(old.at) <= SHOWS_MS && self.is_whole(old));
-        let acks = u32::try_from(self.stopped().len()).is_ok_and(|stopped| stopped >= self.record.wait_count);
-        let untouched = || self.untouched() && !self.epoch_waits(now);
-        self.force.is_none() && back && acks && untouched() && self.old_must_be_reopened()
+    pub(super) fn old_can_remain_primary(&self, now: Mono) -> bool {
+        let back = self
+            .old_covering_replicas()
+            .is_some_and(|old| now.since_ms(old.at) <= PROBE_AGE_MAX_MS && self.has_known_transactions(old));
+        let acks = u32::try_from(self.stopped_replicas().len()).is_ok_and(|stopped| stopped >= self.record.wait_count);
+        let untouched = || self.chosen_servers_unwritten() && !self.epoch_write_is_waiting(now);
+        self.forced.is_none() && back && acks && untouched() && self.old_must_be_reopened()
     }
 
     pub(super) fn enter_reopening(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
@@ -97,14 +99,15 @@ impl Machine {
             self.record.timings.fenced = None;
         }
         // A previous executor may already have made the primary writable.
-        let seen = self.old.writable.clone().filter(|_| reopens);
+        let probe = self.old.writable.clone().filter(|_| reopens);
         let done = BTreeSet::new();
-        let (step, error, silent_since, gone, told) = (Step::Open, None, None, false, false);
-        self.reopen.attempt = Some(Reopen { phase, step, seen, error, silent_since, gone, told, done });
+        let (step, error, silent_since, gone, epoch_sent) = (ReopenStep::Open, None, None, false, false);
+        self.reopen.attempt = Some(ReopenAttempt { phase, step, probe, error, silent_since, gone, epoch_sent, done });
         if reopens {
-            let due: Vec<_> = self.members.keys().filter(|addr| self.next_start(addr).is_some()).cloned().collect();
+            let due: Vec<_> =
+                self.members.keys().filter(|addr| self.next_restart_action(addr).is_some()).cloned().collect();
             for (addr, member) in &mut self.members {
-                member.changes.held |= due.contains(addr);
+                member.changes.needs_restore |= due.contains(addr);
             }
         }
         self.old.fenced = false;
@@ -114,36 +117,40 @@ impl Machine {
     /// Returns the next action that a replica needs while its primary is made writable again. The replica may have
     /// booted with replication stopped, so that it neither applies nor sends ACKs. Only replicas in the persisted
     /// membership may send ACKs.
-    pub(super) fn next_start(&self, addr: &ServerAddr) -> Option<(Action, u64)> {
-        let seen = self.members.get(addr)?.seen.as_ref().filter(|_| self.policy.rests(addr).is_none())?;
+    pub(super) fn next_restart_action(&self, addr: &ServerAddr) -> Option<(Action, u64)> {
+        let probe = self.members.get(addr)?.probe.as_ref().filter(|_| self.policy.rests(addr).is_none())?;
         // Do not start a receiver that points at another server. That may be a replaced primary, which only this
         // stopped receiver keeps from confirming commits.
-        if seen.channels.iter().any(|channel| channel.receiver == Receiver::Stopped && !self.is_fed(channel)) {
+        if probe
+            .channels
+            .iter()
+            .any(|channel| channel.receiver == Receiver::Stopped && !self.source_is_primary(channel))
+        {
             return None;
         }
         let was = |action: &Action| {
             self.reopen.attempt.as_ref().is_some_and(|it| it.done.contains(&(addr.clone(), action.name())))
         };
-        let listed = self.reopen.membership.as_ref().map(|kept| kept.ackers.contains(addr));
-        let wish = match listed {
-            Some(true) => !seen.semi_sync.replica_active,
-            Some(false) => seen.semi_sync.replica_enabled == Some(true),
+        let listed = self.reopen.membership.as_ref().map(|membership| membership.ackers.contains(addr));
+        let toggle = match listed {
+            Some(true) => !probe.semi_sync.replica_active,
+            Some(false) => probe.semi_sync.replica_enabled == Some(true),
             None => false,
         };
-        let acknowledge = wish.then_some(Action::Acknowledge { on: listed == Some(true) });
+        let acknowledge = toggle.then_some(Action::Acknowledge { on: listed == Some(true) });
         let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
         // In a recovery that a user requested, start only the semi-sync replicas. The user may have stopped the others
         // on purpose.
-        let acks = listed.unwrap_or(self.record.wait_count > 0 && seen.semi_sync.replica_enabled == Some(true));
+        let acks = listed.unwrap_or(self.record.wait_count > 0 && probe.semi_sync.replica_enabled == Some(true));
         let start = acks || self.record.cause.reason.is_empty();
-        let applier = (start && seen.channels.iter().any(idle)).then_some(Action::StartApplier);
-        let receiver = seen.channels.iter().find_map(|channel| self.connects(addr, channel)).filter(|_| start);
+        let applier = (start && probe.channels.iter().any(idle)).then_some(Action::StartApplier);
+        let receiver = probe.channels.iter().find_map(|channel| self.reconnect_action(addr, channel)).filter(|_| start);
         let due = [applier, acknowledge, receiver].into_iter().flatten();
         due.into_iter().find(|action| !was(action)).map(|action| (action, ACTION_MS.saturating_mul(2)))
     }
 
     /// Checks whether a channel's source is the primary: by UUID, or else by address, as the snapshot resolves sources.
-    fn is_fed(&self, channel: &Channel) -> bool {
+    fn source_is_primary(&self, channel: &Channel) -> bool {
         let (uuid, source) = (channel.source_uuid.as_ref(), channel.source.as_ref());
         let others = uuid.is_some_and(|uuid| self.record.server_uuids.values().any(|known| known == uuid));
         let reported = self.old.before_failure.as_ref().and_then(|old| old.identity.reported.as_ref());
@@ -153,34 +160,34 @@ impl Machine {
 
     /// Returns the action that reconnects a receiver to the primary: a repoint if the primary's pod has a new address,
     /// or a start if the receiver is stopped without an error of its own.
-    fn connects(&self, addr: &ServerAddr, channel: &Channel) -> Option<Action> {
+    fn reconnect_action(&self, addr: &ServerAddr, channel: &Channel) -> Option<Action> {
         let old = &self.record.old_primary;
         match channel.source_uuid == self.record.old_primary_uuid && misses(addr, channel, old, &self.policy) {
             true => Some(Action::Repoint { source: old.clone(), semi_sync: None }),
-            false => rests(channel).then_some(Action::StartReceiver),
+            false => is_stopped_cleanly(channel).then_some(Action::StartReceiver),
         }
     }
 
     /// Checks a new probe of any server for a reason not to make the primary writable, and records the first such
     /// reason.
-    pub(super) fn object(&mut self, server: &ServerAddr, seen: &Observation) {
+    pub(super) fn check_objection(&mut self, server: &ServerAddr, probe: &Observation) {
         let Some(reopen) = self.reopen.attempt.as_ref().filter(|_| self.record.cause.reopens()) else { return };
         // From the epoch write on, replicas may have transactions that the last probe of the primary does not show.
-        if !matches!(reopen.step, Step::Open | Step::Claim | Step::SemiSync) {
+        if !matches!(reopen.step, ReopenStep::Open | ReopenStep::Claim | ReopenStep::SemiSync) {
             return;
         }
-        let primary = reopen.seen.as_ref().or(self.old.before_failure.as_ref());
+        let primary = reopen.probe.as_ref().or(self.old.before_failure.as_ref());
         // After an earlier attempt at the epoch write, a semi-sync replica may have that row while the primary still
         // waits for the ACK. Ignore the primary's own transactions then.
-        let waits = |primary: &Observation, set: GtidSet| match reopen.told {
+        let waits = |primary: &Observation, set: GtidSet| match reopen.epoch_sent {
             true => set.subtract(&set.of_source(&primary.identity.uuid)),
             false => set,
         };
-        let lacking = primary.map(|primary| waits(primary, seen.total().subtract(&primary.executed)));
+        let lacking = primary.map(|primary| waits(primary, probe.total().subtract(&primary.executed)));
         let lacking = lacking.unwrap_or_default();
         let objection = match *server == self.record.old_primary {
-            true => (!seen.channels.is_empty()).then(|| "it is a replica by now".to_owned()),
-            false if seen.settings.writable() => Some(format!("{server} accepts writes by now")),
+            true => (!probe.channels.is_empty()).then(|| "it is a replica by now".to_owned()),
+            false if probe.settings.writable() => Some(format!("{server} accepts writes by now")),
             false => (!lacking.is_empty()).then(|| format!("{server} has transactions that it lacks ({lacking})")),
         };
         self.reopen.objection = self.reopen.objection.take().or(objection);
@@ -189,11 +196,11 @@ impl Machine {
     pub(super) fn advance_reopening(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let Some(reopen) = self.reopen.attempt.clone() else { return };
         let old = self.record.old_primary.clone();
-        let opened = reopen.seen.as_ref().is_some_and(|seen| seen.settings.writable());
+        let writable = reopen.probe.as_ref().is_some_and(|probe| probe.settings.writable());
         let silent = reopen.silent_since.is_some_and(|since| gate.now.since_ms(since) >= SILENCE_MS);
-        let silent = silent && self.force.is_none() && !self.record.cause.reopens();
-        let dead = reopen.gone || silent || self.force.as_ref().is_some_and(|force| force.dead);
-        let died = dead && (self.force.is_none() || self.record.cause.hands_over());
+        let silent = silent && self.forced.is_none() && !self.record.cause.reopens();
+        let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
+        let died = dead && (self.forced.is_none() || self.record.cause.hands_over());
         if gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS || died {
             let error = reopen.error.unwrap_or_else(|| "it does not answer".to_owned());
             let left = format!("{old} may be left fenced: {error}");
@@ -202,82 +209,84 @@ impl Machine {
             self.enter_restoring(Phase::Failed, gate, effects);
             return;
         }
-        if let Some(objection) = self.reopen.objection.clone().filter(|_| !opened && !self.in_flight.contains_key(&old))
+        if let Some(objection) =
+            self.reopen.objection.clone().filter(|_| !writable && !self.in_flight.contains_key(&old))
         {
             self.record.message = objection;
             for member in self.members.values_mut() {
-                member.changes.held = false;
+                member.changes.needs_restore = false;
             }
             self.enter_restoring(Phase::Failed, gate, effects);
             return;
         }
-        let sure_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
-        if self.moves_away() || gate.now < self.clock.retry_at || sure_ms < MARGIN_MS {
+        let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
+        if self.early_repoint_in_flight() || gate.now < self.clock.retry_at || lease_ms < MARGIN_MS {
             return;
         }
-        if reopen.step != Step::Open && !opened {
+        if reopen.step != ReopenStep::Open && !writable {
             // Replicas can connect only now that `offline_mode` is off. The epoch write may need their ACKs.
-            self.start_held(gate, effects);
+            self.restore_replicas(gate, effects);
         }
         if self.in_flight.contains_key(&old) {
             return;
         }
-        if opened {
-            self.reopened(reopen.phase, gate, effects);
+        if writable {
+            self.finish_reopening(reopen.phase, gate, effects);
             return;
         }
         // Wait until the persisted record no longer states that the old primary is fenced or dead. A next executor that
         // cannot reach it would rely on that and promote a second writable server.
-        let believed = self.persisted.old_fenced_or_dead && holds(Rule::TakenBackFirst);
-        if reopen.step == Step::Claim && believed && !self.record.cause.reopens() {
+        let recorded_as_fenced = self.persisted.old_fenced_or_dead && holds(Rule::TakenBackFirst);
+        if reopen.step == ReopenStep::Claim && recorded_as_fenced && !self.record.cause.reopens() {
             return;
         }
-        if let Some(known) = self.reopen.attempt.as_mut().filter(|known| known.step == Step::Epoch) {
-            known.told = true;
+        if let Some(known) = self.reopen.attempt.as_mut().filter(|known| known.step == ReopenStep::Epoch) {
+            known.epoch_sent = true;
         }
-        let (action, budget_ms) = match reopen.step {
-            Step::Open => (Action::SetReadOnly, ACTION_MS),
-            Step::Claim => (Action::Claim { epoch: self.record.epoch, valid_ms: sure_ms }, ACTION_MS),
-            Step::SemiSync => (self.waits(), ACTION_MS),
-            Step::Epoch => (
+        let (action, timeout_ms) = match reopen.step {
+            ReopenStep::Open => (Action::SetReadOnly, ACTION_MS),
+            ReopenStep::Claim => (Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS),
+            ReopenStep::SemiSync => (self.reopen_semi_sync_action(), ACTION_MS),
+            ReopenStep::Epoch => (
                 Action::WriteEpoch {
                     epoch: self.record.epoch,
                     old_primary: Some(old.clone()),
-                    wait_ms: EPOCH_WAIT_MS.min(sure_ms),
+                    wait_ms: EPOCH_WAIT_MS.min(lease_ms),
                 },
                 EPOCH_WAIT_MS.saturating_add(MARGIN_MS),
             ),
-            Step::Unfence => (Action::Unfence, ACTION_MS),
+            ReopenStep::Unfence => (Action::Unfence, ACTION_MS),
         };
-        self.act(gate, &old, action, budget_ms.min(sure_ms), effects);
+        self.act(gate, &old, action, timeout_ms.min(lease_ms), effects);
     }
 
     /// Handles the result of an action on the primary: advances to the next step or, after an error, restarts from the
     /// promotion lock.
-    pub(super) fn reopen_acted(
+    pub(super) fn on_reopen_acted(
         &mut self,
         gate: Gate,
         action: &Action,
-        seen: Option<&Observation>,
+        probe: Option<&Observation>,
         error: Option<&ActionError>,
     ) {
-        let kept = self.reopen.membership.is_some() && seen.is_some_and(|seen| seen.semi_sync.source.is_some());
-        let waits = self.record.wait_count > 0 || kept;
+        let membership =
+            self.reopen.membership.is_some() && probe.is_some_and(|probe| probe.semi_sync.source.is_some());
+        let waits = self.record.wait_count > 0 || membership;
         let Some(reopen) = &mut self.reopen.attempt else { return };
         reopen.step = match (action, error) {
-            (Action::SetReadOnly, None) => Step::Claim,
-            (Action::Claim { .. }, None) if waits => Step::SemiSync,
+            (Action::SetReadOnly, None) => ReopenStep::Claim,
+            (Action::Claim { .. }, None) if waits => ReopenStep::SemiSync,
             (Action::Claim { .. } | Action::SemiSyncSource { .. } | Action::LosslessSemiSync { .. }, None) => {
-                Step::Epoch
+                ReopenStep::Epoch
             }
             // The server may reject the epoch row, for example for a missing privilege. Continue without it: taking the
             // promotion lock has already ended the sessions of lower epochs.
-            (Action::WriteEpoch { .. }, None | Some(ActionError::Refused { .. })) => Step::Unfence,
+            (Action::WriteEpoch { .. }, None | Some(ActionError::Refused { .. })) => ReopenStep::Unfence,
             (_, None) => reopen.step,
-            (Action::SetReadOnly | Action::Fence, Some(_)) => Step::Open,
-            (_, Some(_)) => Step::Claim,
+            (Action::SetReadOnly | Action::Fence, Some(_)) => ReopenStep::Open,
+            (_, Some(_)) => ReopenStep::Claim,
         };
-        reopen.seen = seen.cloned();
+        reopen.probe = probe.cloned();
         let silent = matches!(error, Some(ActionError::Contact { .. }));
         reopen.silent_since = silent.then(|| reopen.silent_since.unwrap_or(gate.now));
         if let Some(error) = error {
@@ -288,15 +297,15 @@ impl Machine {
     }
 
     /// Returns the action that enables the source side of semi-sync on the primary.
-    fn waits(&self) -> Action {
+    fn reopen_semi_sync_action(&self) -> Action {
         match &self.reopen.membership {
-            Some(kept) => Action::LosslessSemiSync { acks: kept.acks, on: true },
+            Some(membership) => Action::LosslessSemiSync { acks: membership.acks, on: true },
             None => Action::SemiSyncSource { on: true, wait_count: self.record.wait_count },
         }
     }
 
     /// Moves on to restarting the replicas, now that the primary is writable. That ends the recovery.
-    fn reopened(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
+    fn finish_reopening(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
         if phase == Phase::Succeeded {
             self.record.new_primary = Some(self.record.old_primary.clone());
             let now = Some(self.elapsed(gate));
@@ -307,7 +316,7 @@ impl Machine {
 }
 
 /// Checks whether a receiver is stopped and has no error other than a connection failure.
-fn rests(channel: &Channel) -> bool {
+fn is_stopped_cleanly(channel: &Channel) -> bool {
     let reason = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
     channel.receiver == Receiver::Stopped && !reason
 }
@@ -328,17 +337,17 @@ mod tests {
     fn waiting_epoch_row_on_a_replica_does_not_keep_the_primary_read_only() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let snapshot = cluster.look();
-        let objects = |told: bool, number: u32, last: u64| {
+        let objects = |epoch_sent: bool, number: u32, last: u64| {
             let analysis = Code::NoWritablePrimary.name().to_owned();
             let cause = Cause { analysis, server: addr("p"), reason: String::new() };
             let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", Mono(0));
             let (phase, done) = (Phase::Failed, BTreeSet::new());
-            let (step, seen, error, silent_since, gone) = (Step::Claim, None, None, None, false);
-            let reopen = Reopen { phase, step, seen, error, silent_since, gone, told, done };
+            let (step, probe, error, silent_since, gone) = (ReopenStep::Claim, None, None, None, false);
+            let reopen = ReopenAttempt { phase, step, probe, error, silent_since, gone, epoch_sent, done };
             (machine.reopen.attempt, machine.reopen.objection) = (Some(reopen), None);
-            let mut seen = snapshot.last(&addr("r1")).cloned().unwrap();
-            seen.executed = seen.executed.union(&transactions(number, last));
-            machine.object(&addr("r1"), &seen);
+            let mut probe = snapshot.last(&addr("r1")).cloned().unwrap();
+            probe.executed = probe.executed.union(&transactions(number, last));
+            machine.check_objection(&addr("r1"), &probe);
             machine.reopen.objection.is_some()
         };
         assert!(objects(false, 1, 101) && !objects(true, 1, 101), "the primary's own");

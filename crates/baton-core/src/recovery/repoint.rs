@@ -24,21 +24,21 @@ impl Recovery {
     /// Checks whether a server has replicated no transaction written after this failover. Always false on MariaDB,
     /// whose positions cannot show this.
     #[must_use]
-    pub fn missed_by(&self, seen: &Observation) -> bool {
-        let own = seen.executed.of_source(&seen.identity.uuid);
-        let newer = |set| seen.executed.subtract(set).subtract(&own);
-        seen.identity.version.flavor == Flavor::MySql
+    pub fn missed_by(&self, probe: &Observation) -> bool {
+        let own = probe.executed.of_source(&probe.identity.uuid);
+        let newer = |set| probe.executed.subtract(set).subtract(&own);
+        probe.identity.version.flavor == Flavor::MySql
             && self.promoted_set.as_ref().is_some_and(|set| newer(set).is_empty())
     }
 }
 
 impl Machine {
     /// Starts the next action that repoints a replica to the new primary, if one is needed and possible.
-    pub(super) fn move_replica(&mut self, addr: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
-        let Some(winner) = self.record.new_primary.clone() else {
+    pub(super) fn repoint_replica(&mut self, addr: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
+        let Some(new_primary) = self.record.new_primary.clone() else {
             return;
         };
-        if self.members.get_mut(addr).is_none_or(|member| member.in_doubt(gate.now)) {
+        if self.members.get_mut(addr).is_none_or(|member| member.awaits_fresh_probe(gate.now)) {
             return;
         }
         let Some(member) = self.members.get(addr) else {
@@ -49,50 +49,53 @@ impl Machine {
             return;
         }
         // Without a probe of the chosen server, this executor cannot determine which replicas can replicate from it.
-        if self.members.get(&winner).is_none_or(|winner| winner.seen.is_none()) {
+        if self.members.get(&new_primary).is_none_or(|new_primary| new_primary.probe.is_none()) {
             return;
         }
         if !member.link.stopped {
             self.act(gate, addr, Action::StopReceiver, ACTION_MS, effects);
             return;
         }
-        if member.open() {
-            if self.led_away() {
+        if member.was_made_writable() {
+            if self.clients_routed_away() {
                 self.act(gate, addr, Action::Fence, ACTION_MS, effects);
             }
             return;
         }
-        if self.lost_reason(addr).is_some() || self.stuck(member).is_some() || member.rests && !self.needs(addr) {
+        if self.lost_reason(addr).is_some()
+            || self.applier_error(member).is_some()
+            || member.in_maintenance && !self.needs_acks_from(addr)
+        {
             return;
         }
-        let acks = self.acknowledges(addr);
-        let undrained = member.seen.as_ref().is_some_and(Observation::moves_undrained);
-        let waits = member.seen.as_ref().filter(|seen| source_side_on(seen)).map(source_side_off);
+        let acks = self.semi_sync_setting(addr);
+        let undrained = member.probe.as_ref().is_some_and(Observation::moves_undrained);
+        let waits = member.probe.as_ref().filter(|probe| source_side_on(probe)).map(source_side_off);
         let reopen = member.changes.fenced.then_some(Action::SetReadOnly);
         let drain = if undrained { None } else { self.drain(addr, gate) };
-        let (action, budget_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
+        let (action, timeout_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
             (Some(step), _) => step,
             (None, Some(action)) => (action, ACTION_MS),
-            (None, None) => (Action::Repoint { source: winner, semi_sync: acks }, ACTION_MS.saturating_mul(2)),
+            (None, None) => (Action::Repoint { source: new_primary, semi_sync: acks }, ACTION_MS.saturating_mul(2)),
         };
-        self.act(gate, addr, action, budget_ms, effects);
+        self.act(gate, addr, action, timeout_ms, effects);
     }
 
     /// Returns why a stopped replica cannot replicate from the new primary.
     pub(super) fn lost_reason(&self, addr: &ServerAddr) -> Option<String> {
-        let winner = self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()?;
+        let new_primary = self.members.get(self.record.new_primary.as_ref()?)?.probe.as_ref()?;
         let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
-        let (seen, have) = (member.seen.as_ref()?, winner.total().union(promoted));
-        let blank =
-            (member.rests && seen.blank(promoted)).then(|| "it is under maintenance, and has no GTIDs".to_owned());
-        candidate::cannot_follow(seen, winner, &have).or(blank)
+        let (probe, have) = (member.probe.as_ref()?, new_primary.total().union(promoted));
+        let blank = (member.in_maintenance && probe.blank(promoted))
+            .then(|| "it is under maintenance, and has no GTIDs".to_owned());
+        candidate::cannot_follow(probe, new_primary, &have).or(blank)
     }
 
     /// Copies the replicas that are still pending from `last`, the previous failover. They take no part in this
     /// failover and remain pending.
     pub fn carry_pending(&mut self, last: &Recovery, snapshot: &Snapshot) {
         let last = last.clone().readdressed(snapshot, &self.policy);
-        let unmoved = |state: &ServerState| state.last.as_ref().is_none_or(|seen| last.missed_by(seen));
+        let unmoved = |state: &ServerState| state.last.as_ref().is_none_or(|probe| last.missed_by(probe));
         for addr in last.pending_replicas.iter().filter(|addr| snapshot.servers.get(*addr).is_some_and(unmoved)) {
             let has_part = self.members.contains_key(addr) || *addr == self.record.old_primary;
             if !has_part && !self.record.pending_replicas.contains(addr) {

@@ -31,11 +31,11 @@ impl Routing {
 
 impl Machine {
     /// Removes the old primary from routing, unless a switchover has not blocked its writes yet.
-    pub(super) fn withdraw(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+    pub(super) fn withdraw_route(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if !self.routing.withdrawn
             && !self.routing.in_flight
             && gate.now >= self.routing.retry_at
-            && !self.still_serves()
+            && !self.old_may_accept_writes()
         {
             self.routing.in_flight = true;
             effects.push(Effect::Route(None));
@@ -44,12 +44,12 @@ impl Machine {
 
     /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
     /// fenced (safety.md, "Failing over", 6).
-    pub(super) fn led_away(&self) -> bool {
+    pub(super) fn clients_routed_away(&self) -> bool {
         self.routing.withdrawn || self.stage == Stage::Complete
     }
 
     /// Checks whether clients may still be routed to the old primary, and the wait for its removal has not timed out.
-    pub(super) fn still_routed(&self, gate: Gate) -> bool {
+    pub(super) fn old_still_routed(&self, gate: Gate) -> bool {
         !self.routing.withdrawn && gate.now.since_ms(self.clock.stage_since) < WITHDRAW_MS
     }
 
@@ -99,10 +99,10 @@ impl Machine {
 
     /// Routes clients back to the old primary as soon as it is writable, because a hung replica can delay the rest of
     /// the rollback for seconds.
-    pub(super) fn lead_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let opened = || self.reopen.attempt.as_ref().and_then(|reopen| reopen.seen.as_ref());
-        let lives = self.old.writable.as_ref().filter(|old| self.is_whole(old));
-        let open = lives.or_else(opened).is_some_and(|seen| seen.settings.writable());
+    pub(super) fn route_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let reopened = || self.reopen.attempt.as_ref().and_then(|reopen| reopen.probe.as_ref());
+        let lives = self.old.writable.as_ref().filter(|old| self.has_known_transactions(old));
+        let open = lives.or_else(reopened).is_some_and(|probe| probe.settings.writable());
         if open
             && self.reopen.objection.is_none()
             && !self.routing.restored
@@ -115,13 +115,13 @@ impl Machine {
     }
 
     /// Checks whether a routing result for `to` belongs to the rollback.
-    pub(super) fn leads_back(&self, to: &ServerAddr) -> bool {
+    pub(super) fn is_route_back(&self, to: &ServerAddr) -> bool {
         matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
     }
 
     /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
     /// reason for the abort.
-    pub(super) fn on_led_back(&mut self, gate: Gate, done: bool) {
+    pub(super) fn on_routed_back(&mut self, gate: Gate, done: bool) {
         (self.routing.in_flight, self.routing.restored) = (false, done);
         if !done {
             self.routing.retry_at = gate.now.plus_ms(RETRY_MS);

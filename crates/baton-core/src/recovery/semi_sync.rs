@@ -27,32 +27,32 @@ impl Machine {
             if *acks && self.durability.wait_count > 0 && self.durability.ackers.insert(addr.clone()) {
                 self.record.ackers.push(addr.clone());
             }
-            let known = || Member::known(snapshot, addr, self.record.new_primary.as_ref());
+            let known = || Member::from_snapshot(snapshot, addr, self.record.new_primary.as_ref());
             self.members.entry(addr.clone()).or_insert_with(known);
         }
     }
 
     /// Repoints the replicas whose ACKs the new primary will need, as soon as they have applied their relay logs.
-    pub(super) fn attach_ackers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        for addr in self.first_ackers() {
-            self.move_replica(&addr, gate, effects);
+    pub(super) fn repoint_semi_sync_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        for addr in self.semi_sync_replicas() {
+            self.repoint_replica(&addr, gate, effects);
         }
     }
 
     /// Returns the semi-sync replica setting to use when `addr` is repointed to the new primary. `None` leaves it
     /// unchanged.
-    pub(super) fn acknowledges(&self, addr: &ServerAddr) -> Option<bool> {
-        let acks = self.first_ackers().contains(addr);
+    pub(super) fn semi_sync_setting(&self, addr: &ServerAddr) -> Option<bool> {
+        let acks = self.semi_sync_replicas().contains(addr);
         if self.policy.semi_sync.is_some() { Some(acks) } else { acks.then_some(true) }
     }
 
-    fn first_ackers(&self) -> BTreeSet<ServerAddr> {
-        match self.wish() {
-            Some(wish) => self.wanted_ackers(wish),
+    fn semi_sync_replicas(&self) -> BTreeSet<ServerAddr> {
+        match self.semi_sync_spec() {
+            Some(spec) => self.select_semi_sync_replicas(spec),
             None if self.record.wait_count == 0 => BTreeSet::new(),
             None => {
-                let winner = self.record.new_primary.as_ref();
-                let may = |addr: &&ServerAddr| Some(*addr) != winner && !self.policy.rebuilding.contains(*addr);
+                let new_primary = self.record.new_primary.as_ref();
+                let may = |addr: &&ServerAddr| Some(*addr) != new_primary && !self.policy.rebuilding.contains(*addr);
                 self.durability.ackers.iter().filter(may).cloned().collect()
             }
         }
@@ -60,43 +60,44 @@ impl Machine {
 
     /// Selects the semi-sync replicas that the spec asks for, among those that can replicate from the new primary.
     /// Existing semi-sync replicas are preferred.
-    fn wanted_ackers(&self, wish: SemiSync) -> BTreeSet<ServerAddr> {
-        let (Some(winner), Some(seen)) = (&self.record.new_primary, self.winner_seen()) else {
+    fn select_semi_sync_replicas(&self, spec: SemiSync) -> BTreeSet<ServerAddr> {
+        let (Some(new_primary), Some(probe)) = (&self.record.new_primary, self.new_primary_probe()) else {
             return BTreeSet::new();
         };
         let may = |(addr, member): &(&ServerAddr, &Member)| {
-            *addr != winner && self.policy.rests(addr).is_none() && self.can_follow(addr, member)
+            *addr != new_primary && self.policy.rests(addr).is_none() && self.can_follow(addr, member)
         };
         let may: BTreeMap<_, _> =
-            self.members.iter().filter(may).filter_map(|(addr, member)| Some((addr, member.seen.as_ref()?))).collect();
-        ackers::choose((winner, seen), &may, &self.durability.ackers, &self.policy, wish).ackers
+            self.members.iter().filter(may).filter_map(|(addr, member)| Some((addr, member.probe.as_ref()?))).collect();
+        ackers::choose((new_primary, probe), &may, &self.durability.ackers, &self.policy, spec).ackers
     }
 
     fn can_follow(&self, addr: &ServerAddr, member: &Member) -> bool {
-        let plugin = member.seen.as_ref().is_some_and(|seen| seen.semi_sync.replica_enabled.is_some());
-        let moves = plugin && member.link.stopped && member.failures < FAILURES_MAX && self.stuck(member).is_none();
+        let plugin = member.probe.as_ref().is_some_and(|probe| probe.semi_sync.replica_enabled.is_some());
+        let moves =
+            plugin && member.link.stopped && member.failures < FAILURES_MAX && self.applier_error(member).is_none();
         (member.link.follows || moves) && self.lost_reason(addr).is_none()
     }
 
     /// Returns the semi-sync settings in the spec, limited to what the new primary's version supports.
-    fn wish(&self) -> Option<SemiSync> {
-        let wish = self.policy.semi_sync?;
-        Some(self.winner_seen().map_or(wish, |seen| wish.on(seen.identity.version)))
+    fn semi_sync_spec(&self) -> Option<SemiSync> {
+        let spec = self.policy.semi_sync?;
+        Some(self.new_primary_probe().map_or(spec, |probe| spec.on(probe.identity.version)))
     }
 
-    fn winner_seen(&self) -> Option<&Observation> {
-        self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()
+    fn new_primary_probe(&self) -> Option<&Observation> {
+        self.members.get(self.record.new_primary.as_ref()?)?.probe.as_ref()
     }
 
     /// Returns the number of ACKs that a commit on the new primary waits for.
-    fn acks(&self) -> u32 {
-        self.wish().map_or(self.record.wait_count, |wish| wish.acks)
+    fn required_acks(&self) -> u32 {
+        self.semi_sync_spec().map_or(self.record.wait_count, |spec| spec.acks)
     }
 
     /// Returns the action that enables the source side of semi-sync on the new primary.
     pub(super) fn source_side_on(&self) -> Action {
-        match self.wish() {
-            Some(wish) => Action::LosslessSemiSync { acks: wish.acks, on: true },
+        match self.semi_sync_spec() {
+            Some(spec) => Action::LosslessSemiSync { acks: spec.acks, on: true },
             None => Action::SemiSyncSource { on: true, wait_count: self.record.wait_count },
         }
     }
@@ -106,8 +107,9 @@ impl Machine {
     /// If too few semi-sync replicas remain, it stays off in two cases only: `failover.dataLoss` is `Accept`, or the
     /// old primary did not use semi-sync.
     pub(super) fn keeps_semi_sync(&self) -> bool {
-        let plugin = self.winner_seen().is_some_and(|seen| seen.semi_sync.source.is_some());
-        self.acks() > 0 && (plugin && self.has_ackers() || self.record.wait_count > 0 && !self.accepts_loss())
+        let plugin = self.new_primary_probe().is_some_and(|probe| probe.semi_sync.source.is_some());
+        self.required_acks() > 0
+            && (plugin && self.has_enough_acks() || self.record.wait_count > 0 && !self.accepts_loss())
     }
 
     pub(super) fn accepts_loss(&self) -> bool {
@@ -116,28 +118,32 @@ impl Machine {
 
     /// Checks whether enough servers can send ACKs to the new primary. Unless Baton manages semi-sync, this includes
     /// semi-sync replicas that already replicated from it.
-    pub(super) fn has_ackers(&self) -> bool {
-        self.has_ackers_among(|_| true)
+    pub(super) fn has_enough_acks(&self) -> bool {
+        self.has_enough_acks_among(|_| true)
     }
 
     /// Checks whether the new primary needs ACKs from `addr` to commit, even though that replica was stopped for
     /// maintenance.
-    pub(super) fn needs(&self, addr: &ServerAddr) -> bool {
-        let there = |member: &Member| !member.rests && member.error.is_none();
-        self.first_ackers().contains(addr) && !self.has_ackers_among(there)
+    pub(super) fn needs_acks_from(&self, addr: &ServerAddr) -> bool {
+        let there = |member: &Member| !member.in_maintenance && member.error.is_none();
+        self.semi_sync_replicas().contains(addr) && !self.has_enough_acks_among(there)
     }
 
-    fn has_ackers_among(&self, there: impl Fn(&Member) -> bool) -> bool {
-        let runs = |member: &Member| (member.link.stopped || member.link.follows) && self.stuck(member).is_none();
+    fn has_enough_acks_among(&self, there: impl Fn(&Member) -> bool) -> bool {
+        let runs =
+            |member: &Member| (member.link.stopped || member.link.follows) && self.applier_error(member).is_none();
         let can = |addr: &&ServerAddr| {
             let member = self.members.get(*addr);
             member.is_some_and(|member| there(member) && runs(member)) && self.lost_reason(addr).is_none()
         };
-        let winner = self.record.new_primary.as_ref().and_then(|winner| self.members.get(winner));
-        let below = winner.filter(|_| self.policy.semi_sync.is_none()).into_iter().flat_map(|winner| &winner.below);
-        let below = below.filter(|addr| !self.members.contains_key(*addr));
-        let ackers = self.first_ackers().iter().filter(can).count().saturating_add(below.count());
-        u32::try_from(ackers).unwrap_or(u32::MAX) >= self.acks()
+        let new_primary = self.record.new_primary.as_ref().and_then(|new_primary| self.members.get(new_primary));
+        let downstream = new_primary
+            .filter(|_| self.policy.semi_sync.is_none())
+            .into_iter()
+            .flat_map(|new_primary| &new_primary.downstream);
+        let downstream = downstream.filter(|addr| !self.members.contains_key(*addr));
+        let ackers = self.semi_sync_replicas().iter().filter(can).count().saturating_add(downstream.count());
+        u32::try_from(ackers).unwrap_or(u32::MAX) >= self.required_acks()
     }
 }
 

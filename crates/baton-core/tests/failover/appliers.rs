@@ -6,8 +6,8 @@ use baton_core::{
 };
 
 use super::{
+    already_repointed::first_state_where,
     fleet::{Server, World, addr, policy, trx},
-    following::once,
 };
 
 #[test]
@@ -39,30 +39,30 @@ fn a_delayed_replica_acknowledges_for_the_new_primary_at_once() {
 }
 
 /// Runs a failover in which both replicas that received all 10 confirmed transactions have applier errors, and returns
-/// the refusal message. `sound` adds a healthy replica.
-fn nobody_can(sound: Option<Server>) -> String {
+/// the refusal message. `healthy` adds a healthy replica.
+fn refusal_without_candidate(healthy: Option<Server>) -> String {
     let mut replicas = vec![Server::replica(1, 5, 10), Server::replica(2, 4, 10)];
     replicas.iter_mut().for_each(|server| (server.applier, server.applier_error) = (false, true));
-    replicas.extend(sound);
+    replicas.extend(healthy);
     let count = replicas.len();
     let mut world = World::new(replicas, 1, 10);
     let mut machine = world.machine(&policy(count + 1));
     world.run(&mut machine, 20_000, |_| 0);
     assert_eq!(machine.record().phase, Phase::Refused, "{}", world.log.join("\n"));
     assert!(world.servers.values().all(|server| !server.alive || !server.writable()));
-    world.journal.unwrap().message
+    world.persisted.unwrap().message
 }
 
 #[test]
 fn refusal_names_transactions_held_only_by_broken_appliers() {
     let named = |first: u64| trx(0, 10).subtract(&trx(0, first)).to_string();
-    let told = nobody_can(None);
+    let message = refusal_without_candidate(None);
     assert!(
-        told.ends_with(&format!("in relay logs alone, of servers that cannot be promoted: {}", named(5))),
-        "{told}"
+        message.ends_with(&format!("in relay logs alone, of servers that cannot be promoted: {}", named(5))),
+        "{message}"
     );
-    let told = nobody_can(Some(Server::replica(3, 6, 8)));
-    assert!(told.ends_with(&format!("on no server that can be promoted: {}", named(8))), "{told}");
+    let message = refusal_without_candidate(Some(Server::replica(3, 6, 8)));
+    assert!(message.ends_with(&format!("on no server that can be promoted: {}", named(8))), "{message}");
 }
 
 /// Builds a cluster in which the applier of the preferred replica 1 runs without progress. Replicas 2 and 3 have
@@ -76,7 +76,7 @@ fn hanging(received: u64) -> (World, Policy) {
     (world, policy)
 }
 
-fn waiting_for_ever(received: u64) -> (World, Machine) {
+fn stuck_promotion(received: u64) -> (World, Machine) {
     let (mut world, policy) = hanging(received);
     let mut machine = world.machine(&policy);
     world.run(&mut machine, 20_000, |_| 0);
@@ -86,7 +86,7 @@ fn waiting_for_ever(received: u64) -> (World, Machine) {
 
 #[test]
 fn hung_applier_is_replaced_by_an_equal_replica_with_less_to_apply() {
-    let (world, machine) = waiting_for_ever(10);
+    let (world, machine) = stuck_promotion(10);
     let record = machine.record();
     assert_eq!((record.phase, &record.new_primary), (Phase::Succeeded, &Some(addr(2))), "{}", record.message);
     assert_eq!((record.message.as_str(), &record.pending_replicas), ("", &vec![addr(1)]));
@@ -94,14 +94,14 @@ fn hung_applier_is_replaced_by_an_equal_replica_with_less_to_apply() {
     assert!((10_000..12_000).contains(&writable), "{writable} ms");
     let hung = record.candidates.iter().find(|candidate| candidate.server == addr(1)).unwrap();
     assert!(hung.reason.contains("it makes no progress"), "{}", hung.reason);
-    assert!(world.servers[&addr(2)].executed.contains(&world.acknowledged) && world.acknowledged == trx(0, 10));
+    assert!(world.servers[&addr(2)].executed.contains(&world.confirmed) && world.confirmed == trx(0, 10));
 }
 
 /// The leader fails after it has repointed the other replicas to the stuck one.
 #[test]
 fn hung_applier_is_also_replaced_after_a_takeover() {
     let (start, policy) = hanging(10);
-    let mut world = once(&start, &policy, |world| world.attached(1) == [2, 3]);
+    let mut world = first_state_where(&start, &policy, |world| world.attached(1) == [2, 3]);
     let mut next = world.resume(&policy);
     assert!(world.run(&mut next, 20_000, |_| 0), "{:?}", next.record());
     assert_eq!(next.record().new_primary, Some(addr(2)), "{}", next.record().message);
@@ -109,10 +109,10 @@ fn hung_applier_is_also_replaced_after_a_takeover() {
 
 #[test]
 fn hung_applier_on_the_only_complete_replica_is_awaited_and_reported() {
-    let (world, machine) = waiting_for_ever(9);
+    let (world, machine) = stuck_promotion(9);
     let record = machine.record();
     assert_eq!((record.phase, &record.new_primary), (Phase::Promoting, &Some(addr(1))), "{}", record.message);
-    let told = "waiting for 10.0.0.2:3306 to apply what it received: no progress";
-    assert_eq!((record.message.as_str(), world.journal.as_ref().unwrap().message.as_str()), (told, told));
+    let message = "waiting for 10.0.0.2:3306 to apply what it received: no progress";
+    assert_eq!((record.message.as_str(), world.persisted.as_ref().unwrap().message.as_str()), (message, message));
     assert!(world.servers.values().all(|server| !server.writable()));
 }

@@ -8,7 +8,7 @@ use baton_core::{
     },
 };
 
-use super::fleet::{Fate, Server, World, addr, policy, trx};
+use super::fleet::{Delivery, Server, World, addr, policy, trx};
 
 fn run(world: &mut World, policy: &baton_core::policy::Policy) -> baton_core::recovery::Recovery {
     let mut machine = world.machine(policy);
@@ -91,7 +91,7 @@ fn server_that_dies_during_promotion_is_promoted_when_it_returns() {
     let mut chosen = Server::replica(1, 10, 10);
     chosen.dies_after = Some(1);
     let mut world = World::new(vec![chosen, Server::replica(2, 8, 9)], 1, 10);
-    world.tidy = false;
+    world.strict_repoint = false;
     let mut machine = world.machine(&policy(3));
     assert!(!world.run(&mut machine, 3000, |_| 0), "{:?}", machine.record());
     let chosen = world.servers.get_mut(&addr(1)).unwrap();
@@ -201,15 +201,15 @@ fn source_side_is_disabled_before_waiting_for_a_replica_applier() {
 
 #[test]
 fn no_server_becomes_writable_before_the_choice_is_persisted() {
-    for fate in [Fate::NotDone, Fate::AnswerLost] {
+    for delivery in [Delivery::RequestLost, Delivery::ResponseLost] {
         let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 8, 8)];
         let policy = policy(4);
         let mut world = World::new(replicas, 2, 10);
         let mut machine = world.machine(&policy);
         // The record is created. All later writes to it fail, or their responses are lost.
-        world.drive(&mut machine, 400, |effect| if *effect == Effect::Save { fate } else { Fate::Fine });
+        world.drive(&mut machine, 400, |effect| if *effect == Effect::Save { delivery } else { Delivery::Succeeds });
         (1..4).for_each(|index| world.write(index));
-        assert_eq!(world.acknowledged, trx(0, 10), "a client was served by a server that no record names");
+        assert_eq!(world.confirmed, trx(0, 10), "a client was served by a server that no record names");
         // The next leader has only the record.
         let mut machine = world.resume(&policy);
         assert!(world.run(&mut machine, 2000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
@@ -225,10 +225,10 @@ fn waiting_commits_on_a_writable_replica_are_not_confirmed() {
     (replicas[1].read_only, replicas[1].source_side) = (false, true);
     let mut world = World::new(replicas, 1, 10);
     world.write(2);
-    let told = world.acknowledged.clone();
+    let confirmed = world.confirmed.clone();
     let mut machine = world.machine(&policy(3));
     world.run(&mut machine, 2000, |_| 0);
-    assert_eq!(world.acknowledged, told, "{}", world.log.join("\n"));
+    assert_eq!(world.confirmed, confirmed, "{}", world.log.join("\n"));
     assert!(world.servers[&addr(2)].stuck.is_empty(), "{}", world.log.join("\n"));
 }
 
@@ -239,7 +239,7 @@ fn abort_restarts_receivers_whose_stop_was_in_flight() {
     let mut machine = world.machine(&policy(3));
     let gate = |world: &World| Gate { now: world.now, leader_until: world.now.plus_ms(2000) };
     let begin = machine.step(gate(&world), Event::Start).remove(0);
-    let begun = world.perform(begin, &machine, Fate::Fine, gate(&world).leader_until).unwrap();
+    let begun = world.perform(begin, &machine, Delivery::Succeeds, gate(&world).leader_until).unwrap();
     let stops = machine.step(gate(&world), begun);
     // The old primary responds before any `StopReceiver` has completed.
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
@@ -248,7 +248,7 @@ fn abort_restarts_receivers_whose_stop_was_in_flight() {
     let mut queue: Vec<_> = stops;
     while !machine.finished() {
         let event = match queue.pop() {
-            Some(effect) => world.perform(effect, &machine, Fate::Fine, gate(&world).leader_until),
+            Some(effect) => world.perform(effect, &machine, Delivery::Succeeds, gate(&world).leader_until),
             None => Some(Event::Tick),
         };
         world.now = world.now.plus_ms(20);
@@ -268,7 +268,7 @@ fn old_primary_transactions_on_a_repointed_replica_are_not_errant() {
     let (mut world, policy) = (World::new(replicas, 1, 10), policy(4));
     let mut record = world.machine(&policy).record().clone();
     record.phase = Phase::Fencing;
-    world.journal = Some(record);
+    world.persisted = Some(record);
     world.servers.get_mut(&addr(1)).unwrap().alive = false;
     let moved = world.servers.get_mut(&addr(3)).unwrap();
     (moved.source, moved.received) = (Some(1), trx(0, 0));
@@ -287,7 +287,7 @@ fn abort_repoints_a_moved_replica_back_to_the_old_primary() {
         (World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1, 10), policy(3));
     let mut record = world.machine(&policy).record().clone();
     (record.phase, record.new_primary) = (Phase::Promoting, Some(addr(1)));
-    world.journal = Some(record);
+    world.persisted = Some(record);
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
     world.servers.get_mut(&addr(2)).unwrap().source = Some(1);
     let mut machine = world.resume(&policy);
@@ -304,10 +304,10 @@ fn final_record_write_is_retried() {
     let mut last = 0;
     world.drive(&mut machine, 600, |effect| {
         last += u32::from(matches!(effect, Effect::Save));
-        if last == 3 { Fate::NotDone } else { Fate::Fine }
+        if last == 3 { Delivery::RequestLost } else { Delivery::Succeeds }
     });
     assert!(last > 3 && machine.finished(), "{last} writes, {:?}", machine.record().phase);
-    assert_eq!(world.journal.unwrap().phase, Phase::Succeeded);
+    assert_eq!(world.persisted.unwrap().phase, Phase::Succeeded);
 }
 
 /// The chosen server restarts during its promotion with its receiver running, and acknowledges one more commit of the
@@ -326,8 +326,8 @@ fn restarted_chosen_server_applies_its_relay_log_before_becoming_writable() {
             Some(effect) => {
                 let epoch = matches!(&effect, Effect::Act(_, action, _) if action.name() == "WriteEpoch");
                 attempts += u32::from(epoch);
-                let fate = if epoch && attempts == 1 { Fate::NotDone } else { Fate::Fine };
-                let event = world.perform(effect, &machine, fate, gate(&world).leader_until);
+                let delivery = if epoch && attempts == 1 { Delivery::RequestLost } else { Delivery::Succeeds };
+                let event = world.perform(effect, &machine, delivery, gate(&world).leader_until);
                 if epoch && attempts == 1 {
                     let winner = world.servers.get_mut(&addr(1)).unwrap();
                     (winner.receiver, winner.applier, winner.source_side) = (true, false, false);
@@ -343,7 +343,7 @@ fn restarted_chosen_server_applies_its_relay_log_before_becoming_writable() {
         queue.extend(event.into_iter().flat_map(|event| machine.step(gate(&world), event)));
         world.check(&machine);
     }
-    let received = &world.acknowledged;
+    let received = &world.confirmed;
     assert!(received.contains(&trx(0, 11)) && attempts > 1, "{received}, {attempts} attempts");
     assert_eq!(machine.record().new_primary, Some(addr(1)));
     assert!(world.servers[&addr(1)].writable() && world.servers[&addr(1)].executed.contains(received));
@@ -376,5 +376,5 @@ fn recovery_is_not_aborted_after_a_server_was_made_writable() {
     world.servers.get_mut(&addr(1)).unwrap().cut = false;
     assert!(world.run(&mut next, 2000, |_| 0), "{:?}", next.record());
     assert_eq!((next.record().phase, &next.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
-    assert!(world.servers[&addr(1)].executed.contains(&world.acknowledged));
+    assert!(world.servers[&addr(1)].executed.contains(&world.confirmed));
 }

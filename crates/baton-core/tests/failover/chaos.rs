@@ -29,7 +29,7 @@ use baton_core::{
 };
 use proptest::prelude::*;
 
-use super::fleet::{Fate, Server, World, addr, policy};
+use super::fleet::{Delivery, Server, World, addr, policy};
 
 /// Number of rounds with faults, followed by the number of rounds without.
 const FAULTY: u32 = 250;
@@ -53,7 +53,7 @@ fn opening(executor: &Executor) -> bool {
 }
 
 /// Creates the machine of a recovery's first leader.
-fn begun(world: &World, policy: &Policy, forced: bool) -> Machine {
+fn first_machine(world: &World, policy: &Policy, forced: bool) -> Machine {
     if !forced {
         return world.machine(policy);
     }
@@ -79,12 +79,12 @@ struct Chaos {
     /// An `Unfence` was sent, so a server may be writable.
     opened: bool,
     /// Number of handoffs to a Job.
-    left: u32,
+    handoffs: u32,
 }
 
 impl Chaos {
     fn new(world: World, policy: Policy, forced: bool, seed: u64) -> Self {
-        let machine = begun(&world, &policy, forced);
+        let machine = first_machine(&world, &policy, forced);
         let leader = Executor { machine, queue: VecDeque::new(), lease: world.now.plus_ms(2000) };
         let mut chaos = Self {
             world,
@@ -95,15 +95,15 @@ impl Chaos {
             random: seed | 1,
             quiet: false,
             opened: false,
-            left: 0,
+            handoffs: 0,
         };
-        chaos.employ();
-        chaos.tell(Event::Start);
+        chaos.assign_job();
+        chaos.send_event(Event::Start);
         chaos
     }
 
     /// Randomly gives the leader a Job for the whole recovery, a Job for its completion, or no Job.
-    fn employ(&mut self) {
+    fn assign_job(&mut self) {
         match self.pick(4) {
             0 => self.leader.machine.leave_to("job".to_owned(), When::AtOnce),
             1 => self.leader.machine.leave_to("job".to_owned(), When::Writable),
@@ -113,13 +113,14 @@ impl Chaos {
 
     /// Replaces the executor after a handoff, as the Job does, or the leader if no Job starts. The old executor's
     /// pending effects may still run later, and must do no harm.
-    fn hand_over(&mut self) {
+    fn hand_off(&mut self) {
         self.world.log.push("left to the Job".to_owned());
-        self.left += 1;
-        let next = Executor { machine: self.world.employ(&self.policy), queue: VecDeque::new(), lease: self.world.now };
+        self.handoffs += 1;
+        let next =
+            Executor { machine: self.world.resume_as_job(&self.policy), queue: VecDeque::new(), lease: self.world.now };
         let old = std::mem::replace(&mut self.leader, next);
         self.frozen.push(old);
-        self.tell(Event::Start);
+        self.send_event(Event::Start);
     }
 
     fn pick(&mut self, below: usize) -> usize {
@@ -144,7 +145,7 @@ impl Chaos {
     }
 
     /// Passes an event to the leader's machine.
-    fn tell(&mut self, event: Event) {
+    fn send_event(&mut self, event: Event) {
         self.leader.lease = self.world.now.plus_ms(2000);
         let gate = Gate { now: self.world.now, leader_until: self.leader.lease };
         let effects = self.leader.machine.step(gate, event);
@@ -158,17 +159,17 @@ impl Chaos {
         let chosen = self.pick(length);
         let Some(effect) = self.leader.queue.remove(chosen) else {
             self.world.now = self.world.now.plus_ms(20);
-            return self.tell(Event::Tick);
+            return self.send_event(Event::Tick);
         };
         self.opened |= unfences(&effect);
-        let fate = match self.pick(if self.quiet { 1 } else { 12 }) {
-            1 => Fate::AnswerLost,
-            2 => Fate::NotDone,
-            _ => Fate::Fine,
+        let delivery = match self.pick(if self.quiet { 1 } else { 12 }) {
+            1 => Delivery::ResponseLost,
+            2 => Delivery::RequestLost,
+            _ => Delivery::Succeeds,
         };
-        let event = self.world.perform(effect, &self.leader.machine, fate, self.leader.lease);
+        let event = self.world.perform(effect, &self.leader.machine, delivery, self.leader.lease);
         if let Some(event) = event {
-            self.tell(event);
+            self.send_event(event);
         }
         self.world.check(&self.leader.machine);
     }
@@ -177,16 +178,16 @@ impl Chaos {
     fn replace_leader(&mut self, freezes: bool) {
         self.world.now = self.world.now.max(self.leader.lease);
         self.world.log.push(format!("leader replaced, frozen: {freezes}"));
-        let machine = match self.world.journal {
+        let machine = match self.world.persisted {
             Some(_) => self.world.resume(&self.policy),
-            None => begun(&self.world, &self.policy, self.forced),
+            None => first_machine(&self.world, &self.policy, self.forced),
         };
         let next = Executor { machine, queue: VecDeque::new(), lease: self.world.now };
         let old = std::mem::replace(&mut self.leader, next);
         if freezes {
             self.frozen.push(old);
         }
-        self.tell(Event::Start);
+        self.send_event(Event::Start);
     }
 
     /// Lets a frozen leader resume and perform one pending effect.
@@ -196,39 +197,39 @@ impl Chaos {
     /// executor.
     fn wake(&mut self) {
         let count = self.frozen.len();
-        let sleeper = self.pick(count);
-        let Some(executor) = self.frozen.get_mut(sleeper) else { return };
+        let frozen_index = self.pick(count);
+        let Some(executor) = self.frozen.get_mut(frozen_index) else { return };
         let Some(effect) = executor.queue.pop_front() else { return };
-        let decided_there = match &effect {
+        let validated_by_server = match &effect {
             Effect::Act(_, action, _) => matches!(action.name(), "Claim" | "WriteEpoch" | "Unfence"),
             Effect::Route(_) => false,
             _ => true,
         };
-        if decided_there {
+        if validated_by_server {
             self.opened |= unfences(&effect);
-            self.world.perform(effect, &executor.machine, Fate::Fine, executor.lease);
+            self.world.perform(effect, &executor.machine, Delivery::Succeeds, executor.lease);
             self.world.check(&self.leader.machine);
         }
     }
 
     /// Injects a random server fault.
-    fn trouble(&mut self) {
+    fn inject_server_fault(&mut self) {
         let index = self.some_replica();
         let opens = self.opened || opening(&self.leader) || self.frozen.iter().any(opening);
-        let seen_in_time = !self.world.servers[&addr(index)].cut && !opens;
+        let probed_in_time = !self.world.servers[&addr(index)].cut && !opens;
         let restarts = self.pick(6);
         self.world.log.push(format!("trouble {restarts} with {index}"));
         match restarts {
             0 => self.server(index).cut ^= true,
             1 => self.crash(index),
-            2 if seen_in_time => {
+            2 if probed_in_time => {
                 self.boot(index, true);
-                self.look(index);
+                self.probe(index);
             }
             3 => self.boot(index, false),
             4 => {
                 self.server(0).cut = false;
-                self.look(0);
+                self.probe(0);
             }
             _ => {
                 self.crash(0);
@@ -236,7 +237,7 @@ impl Chaos {
                 self.boot(0, false);
                 self.server(0).read_only = read_only;
                 self.server(0).source_side = self.world.wait_count > 0;
-                self.look(0);
+                self.probe(0);
             }
         }
     }
@@ -263,19 +264,19 @@ impl Chaos {
     }
 
     /// Delivers a periodic probe of a server to the leader.
-    fn look(&mut self, index: usize) {
+    fn probe(&mut self, index: usize) {
         self.world.now = self.world.now.plus_ms(2);
         let (now, wait_count) = (self.world.now, self.world.wait_count);
         let attached = u32::try_from(self.world.attached(index).len()).unwrap();
         let server = &self.world.servers[&addr(index)];
         if server.alive && !server.cut && !server.hidden {
-            let seen = Box::new(server.observe(now, attached, wait_count, true));
-            self.tell(if index == 0 { Event::OldAnswers(seen) } else { Event::Looked(addr(index), seen) });
+            let probe = Box::new(server.observe(now, attached, wait_count, true));
+            self.send_event(if index == 0 { Event::OldAnswers(probe) } else { Event::Looked(addr(index), probe) });
         }
     }
 
     /// Simulates background activity: appliers, client writes and probes.
-    fn life(&mut self) {
+    fn background_activity(&mut self) {
         let index = self.some_replica();
         let server = self.server(index);
         if server.alive && server.applier && !server.source_side {
@@ -286,7 +287,7 @@ impl Chaos {
                 self.world.write(index);
             }
             if self.chance(30) {
-                self.look(index);
+                self.probe(index);
             }
         }
         self.world.check(&self.leader.machine);
@@ -300,14 +301,14 @@ impl Chaos {
             }
             match self.pick(if self.quiet { 60 } else { 100 }) {
                 0..50 => self.work(),
-                50..80 => self.life(),
-                80..92 => self.trouble(),
+                50..80 => self.background_activity(),
+                80..92 => self.inject_server_fault(),
                 92..94 => self.replace_leader(false),
                 94..96 => self.replace_leader(true),
                 _ => self.wake(),
             }
             if self.leader.machine.left() {
-                self.hand_over();
+                self.hand_off();
             } else if self.leader.machine.finished() && self.leader.queue.is_empty() {
                 if self.leader.machine.record().phase.finished() {
                     return true;
@@ -340,14 +341,14 @@ impl Chaos {
         // Restore the configured semi-sync setting, in case the primary was fenced.
         self.server(0).source_side = self.world.wait_count > 0;
         self.crash(0);
-        self.world.journal = None;
+        self.world.persisted = None;
         self.opened = false;
         self.world.log.push("again".to_owned());
         self.forced = false;
         let machine = self.world.machine(&self.policy);
         self.leader = Executor { machine, queue: VecDeque::new(), lease: self.world.now };
         self.frozen.clear();
-        self.tell(Event::Start);
+        self.send_event(Event::Start);
         self.run();
     }
 }
@@ -377,7 +378,7 @@ fn world(shapes: &[Shape], wait_count: u32, cut: bool, hidden: bool) -> World {
     let mut world = World::new(replicas, wait_count, 20);
     let primary = world.servers.get_mut(&addr(0)).unwrap();
     (primary.alive, primary.cut) = (cut, cut);
-    world.tidy = false;
+    world.strict_repoint = false;
     world
 }
 

@@ -7,7 +7,7 @@ use baton_core::{
     time::Mono,
 };
 
-use super::fleet::{Fate, World};
+use super::fleet::{Delivery, World};
 
 /// Remaining leadership at the start of each driver step, in milliseconds.
 const LEASE_MS: u64 = 2000;
@@ -19,13 +19,13 @@ impl World {
         self.run_while(machine, effects_max, pick, |_, _| {})
     }
 
-    /// Like `run`, and calls `happens` after each step so that it can change the cluster.
+    /// Like `run`, and calls `after_step` after each step so that it can change the cluster.
     pub fn run_while(
         &mut self,
         machine: &mut Machine,
         effects_max: usize,
         mut pick: impl FnMut(usize) -> usize,
-        mut happens: impl FnMut(&mut Self, &Machine),
+        mut after_step: impl FnMut(&mut Self, &Machine),
     ) -> bool {
         let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(LEASE_MS) };
         let mut queue: VecDeque<_> = machine.step(gate(self.now), Event::Start).into();
@@ -36,7 +36,7 @@ impl World {
                 }
                 self.now = self.now.plus_ms(20);
                 queue.extend(machine.step(gate(self.now), Event::Tick));
-                if let Some(seen) = self.look_at_old(machine).map(Box::new) {
+                if let Some(seen) = self.probe_old(machine).map(Box::new) {
                     let record = machine.record();
                     let event = match record.is_old(&seen) {
                         true => Event::OldAnswers(seen),
@@ -45,29 +45,29 @@ impl World {
                     queue.extend(machine.step(gate(self.now), event));
                 }
                 self.check(machine);
-                happens(self, machine);
+                after_step(self, machine);
                 continue;
             }
             let chosen = pick(queue.len()) % queue.len();
             let effect = queue.remove(chosen).unwrap();
-            if let Some(event) = self.perform(effect, machine, Fate::Fine, gate(self.now).leader_until) {
+            if let Some(event) = self.perform(effect, machine, Delivery::Succeeds, gate(self.now).leader_until) {
                 queue.extend(machine.step(gate(self.now), event));
             }
             self.check(machine);
-            happens(self, machine);
+            after_step(self, machine);
         }
         machine.finished() && queue.is_empty()
     }
 
-    /// Runs the machine's effects in order. `fate` decides whether each one succeeds, is lost, or loses its response.
-    pub fn drive(&mut self, machine: &mut Machine, effects_max: usize, mut fate: impl FnMut(&Effect) -> Fate) {
+    /// Runs the machine's effects in order. `delivery` decides whether each one succeeds, is lost, or loses its response.
+    pub fn drive(&mut self, machine: &mut Machine, effects_max: usize, mut delivery: impl FnMut(&Effect) -> Delivery) {
         let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(LEASE_MS) };
         let mut queue: VecDeque<_> = machine.step(gate(self.now), Event::Start).into();
         for _ in 0..effects_max {
             let event = match queue.pop_front() {
                 Some(effect) => {
-                    let fate = fate(&effect);
-                    self.perform(effect, machine, fate, gate(self.now).leader_until)
+                    let delivery = delivery(&effect);
+                    self.perform(effect, machine, delivery, gate(self.now).leader_until)
                 }
                 None => {
                     self.now = self.now.plus_ms(20);

@@ -40,7 +40,7 @@ fn no_server_is_promoted_beside_a_writable_filtered_replica() {
 #[test]
 fn filtered_replica_counts_when_it_alone_has_what_a_semi_sync_replica_lost() {
     let mut world = world(true);
-    world.acknowledged = trx(0, 10);
+    world.confirmed = trx(0, 10);
     let mut snapshot = world.snapshot();
     let lost = Forgot { since: snapshot.at, acked: true, owed: Some(trx(0, 10)), was: None };
     snapshot.servers.get_mut(&addr(1)).unwrap().forgot = Some(lost);

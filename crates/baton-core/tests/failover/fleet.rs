@@ -20,12 +20,12 @@ pub use super::servers::{Server, addr, one, policy, trx};
 
 /// Injected outcome of one effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    Fine,
+pub enum Delivery {
+    Succeeds,
     /// The effect is applied, but its response is lost.
-    AnswerLost,
+    ResponseLost,
     /// The effect is not applied, and no response arrives.
-    NotDone,
+    RequestLost,
 }
 
 /// A cluster whose primary (server 0) has failed, with its persisted record and routing.
@@ -33,25 +33,25 @@ pub enum Fate {
 pub struct World {
     pub servers: BTreeMap<ServerAddr, Server>,
     pub wait_count: u32,
-    pub acknowledged: GtidSet,
-    pub journal: Option<Recovery>,
+    pub confirmed: GtidSet,
+    pub persisted: Option<Recovery>,
     pub routed: Option<ServerAddr>,
     /// Epoch rows, by server index and transaction number.
     pub epochs: BTreeMap<(usize, u64), Epoch>,
     /// Whether only the machine changes the servers. If so, repointing a replica with an unapplied relay log fails the
     /// test instead of returning an error.
-    pub tidy: bool,
+    pub strict_repoint: bool,
     /// Whether a live source sends its transactions to a replica during `WaitApplied`.
     pub sends: bool,
-    /// Whether snapshots show the primary's current executed set instead of `old_seen`.
+    /// Whether snapshots show the primary's current executed set instead of `old_probed_set`.
     pub open_book: bool,
     pub now: Mono,
     /// Server whose applier makes no progress.
     pub hangs: Option<usize>,
     /// Servers that become unreachable for the operator as soon as any server is made writable.
-    pub cut_once_open: Vec<usize>,
+    pub cut_once_writable: Vec<usize>,
     /// Executed set at the last probe of the old primary, which preceded its last writes.
-    pub old_seen: GtidSet,
+    pub old_probed_set: GtidSet,
     pub log: Vec<String>,
 }
 
@@ -70,27 +70,27 @@ impl World {
             replicas.iter().filter(has).count()
         };
         let acked = (1..=written).filter(|number| wait_count == 0 || copies(*number) >= wait_count as usize);
-        let acknowledged = acked.fold(GtidSet::default(), |set, number| set.union(&one(0, number)));
+        let confirmed = acked.fold(GtidSet::default(), |set, number| set.union(&one(0, number)));
         if wait_count > 0 {
             // The unconfirmed transactions still wait for ACKs.
-            primary.stuck = primary.executed.subtract(&acknowledged);
-            primary.executed = acknowledged.clone();
+            primary.stuck = primary.executed.subtract(&confirmed);
+            primary.executed = confirmed.clone();
         }
         let servers = replicas.into_iter().chain([primary]).map(|server| (addr(server.index), server)).collect();
         Self {
             servers,
             wait_count,
-            acknowledged,
-            journal: None,
+            confirmed,
+            persisted: None,
             routed: Some(addr(0)),
             epochs: BTreeMap::new(),
-            tidy: true,
+            strict_repoint: true,
             sends: false,
             open_book: false,
             now: Mono(10_000),
             hangs: None,
-            cut_once_open: Vec::new(),
-            old_seen: GtidSet::default(),
+            cut_once_writable: Vec::new(),
+            old_probed_set: GtidSet::default(),
             log: Vec::new(),
         }
     }
@@ -108,17 +108,17 @@ impl World {
                 let clients = if server.index == 0 { clients } else { 0 };
                 let mut seen = server.observe(at, clients, self.wait_count, before || serves);
                 if server.index == 0 && !self.open_book {
-                    seen.executed.clone_from(&self.old_seen);
+                    seen.executed.clone_from(&self.old_probed_set);
                 }
                 let answers = server.alive && !server.cut;
                 let state = snapshot.servers.entry(key.clone()).or_default();
-                state.apply(if before || answers { Ok(Box::new(seen)) } else { Err(self.silence(server)) });
+                state.apply(if before || answers { Ok(Box::new(seen)) } else { Err(self.probe_failure(server)) });
             }
         }
         snapshot
     }
 
-    pub fn silence(&self, server: &Server) -> Failure {
+    pub fn probe_failure(&self, server: &Server) -> Failure {
         let kind = if server.alive { FailureKind::Silent } else { FailureKind::Refused };
         Failure { at: self.now, kind, message: format!("{kind:?}").to_lowercase() }
     }
@@ -137,7 +137,7 @@ impl World {
     }
 
     /// Checks whether a commit on this server would be confirmed to the client now.
-    pub fn acknowledges(&self, server: &Server) -> bool {
+    pub fn can_confirm(&self, server: &Server) -> bool {
         let enough = !server.source_side || self.attached(server.index).len() >= self.wait_count as usize;
         server.writable() && enough
     }
@@ -184,24 +184,24 @@ impl World {
         server.executed = server.executed.union(&stuck);
         let epochs =
             self.epochs.keys().fold(GtidSet::default(), |set, (index, number)| set.union(&one(*index, *number)));
-        self.acknowledged = self.acknowledged.union(&stuck.subtract(&epochs));
+        self.confirmed = self.confirmed.union(&stuck.subtract(&epochs));
     }
 
     /// Performs one effect. `lease` is the time until which the executor's leadership is certain.
-    pub fn perform(&mut self, effect: Effect, machine: &Machine, fate: Fate, lease: Mono) -> Option<Event> {
+    pub fn perform(&mut self, effect: Effect, machine: &Machine, delivery: Delivery, lease: Mono) -> Option<Event> {
         self.now = self.now.plus_ms(3);
-        self.log.push(format!("{} {fate:?} {effect:?}", machine.record().executor));
+        self.log.push(format!("{} {delivery:?} {effect:?}", machine.record().executor));
         match effect {
-            Effect::Begin => Some(Event::Begun(self.save(machine, fate))),
+            Effect::Begin => Some(Event::Begun(self.save(machine, delivery))),
             Effect::Save => {
                 let stored = machine.record().stored();
-                Some(Event::Saved(stored, self.save(machine, fate)))
+                Some(Event::Saved(stored, self.save(machine, delivery)))
             }
             Effect::Route(target) => {
-                if fate != Fate::NotDone {
+                if delivery != Delivery::RequestLost {
                     self.routed.clone_from(&target);
                 }
-                let result = if fate == Fate::Fine { Ok(()) } else { Err("unavailable".to_owned()) };
+                let result = if delivery == Delivery::Succeeds { Ok(()) } else { Err("unavailable".to_owned()) };
                 Some(Event::Routed(target, result))
             }
             Effect::Act(server, action, _) => {
@@ -210,17 +210,19 @@ impl World {
                     server: server.clone(),
                     failure: Failure { at: world.now, kind: FailureKind::Silent, message: "lost".to_owned() },
                 };
-                let result = match fate {
-                    Fate::NotDone => Err(answer(self)),
-                    Fate::Fine => self.act(&server, &action, &executor, lease),
-                    Fate::AnswerLost => self.act(&server, &action, &executor, lease).and(Err(answer(self))),
+                let result = match delivery {
+                    Delivery::RequestLost => Err(answer(self)),
+                    Delivery::Succeeds => self.act(&server, &action, &executor, lease),
+                    Delivery::ResponseLost => self.act(&server, &action, &executor, lease).and(Err(answer(self))),
                 };
                 Some(Event::Acted(server, result))
             }
-            Effect::StartJob => {
-                Some(Event::JobStarted(if fate == Fate::Fine { Ok(()) } else { Err("no quota".to_owned()) }))
-            }
-            Effect::Leave => Some(Event::Left(self.leave(machine, fate))),
+            Effect::StartJob => Some(Event::JobStarted(if delivery == Delivery::Succeeds {
+                Ok(())
+            } else {
+                Err("no quota".to_owned())
+            })),
+            Effect::Leave => Some(Event::Left(self.leave(machine, delivery))),
             Effect::Finish => None,
         }
     }
@@ -241,7 +243,7 @@ impl World {
         }
         server.dies_after = server.dies_after.map(|left| left.saturating_sub(1));
         if !server.alive || server.cut {
-            return Err(ActionError::Contact { server: key.clone(), failure: self.silence(&self.servers[key]) });
+            return Err(ActionError::Contact { server: key.clone(), failure: self.probe_failure(&self.servers[key]) });
         }
         let precondition = |reason: &str| ActionError::Precondition { server: key.clone(), reason: reason.to_owned() };
         let claimed = server.claimed.as_ref().is_some_and(|(_, by, until)| by == executor && now < *until);
@@ -282,13 +284,13 @@ impl World {
                 let server = self.servers.get_mut(key).unwrap();
                 server.source = server.source.filter(|_| !server.executed.contains(&server.received));
             }
-            Action::Unfence => self.let_in(key)?,
+            Action::Unfence => self.unfence(key)?,
             Action::ForgetSource => server.source = None,
             Action::Join { has, .. } if !has.contains(&server.executed.union(&server.received)) => {
                 return Err(precondition("it has more"));
             }
             Action::Repoint { .. } | Action::Join { .. }
-                if !self.tidy && !server.executed.contains(&server.received) =>
+                if !self.strict_repoint && !server.executed.contains(&server.received) =>
             {
                 return Err(precondition("not everything is applied"));
             }
@@ -304,15 +306,15 @@ impl World {
         Ok(Box::new(self.servers[key].observe(now, attached, wait_count, connected)))
     }
 
-    fn let_in(&mut self, key: &ServerAddr) -> Result<(), ActionError> {
+    fn unfence(&mut self, key: &ServerAddr) -> Result<(), ActionError> {
         let server = self.servers.get_mut(key).unwrap();
         (server.read_only, server.offline, server.claimed, server.restarted) = (false, false, None, false);
-        let cut = std::mem::take(&mut self.cut_once_open);
+        let cut = std::mem::take(&mut self.cut_once_writable);
         cut.iter().for_each(|index| self.servers.get_mut(&addr(*index)).unwrap().cut = true);
         if !self.servers[key].cut {
             return Ok(());
         }
-        Err(ActionError::Contact { server: key.clone(), failure: self.silence(&self.servers[key]) })
+        Err(ActionError::Contact { server: key.clone(), failure: self.probe_failure(&self.servers[key]) })
     }
 
     /// Returns the transactions that a replica's receiver gets from its source now.
@@ -324,7 +326,7 @@ impl World {
 
     /// Probes a reachable old primary. A writable one is hidden except in a forced failover or a switchover, because
     /// that probe would abort the recovery.
-    pub fn look_at_old(&self, machine: &Machine) -> Option<Observation> {
+    pub fn probe_old(&self, machine: &Machine) -> Option<Observation> {
         let old = self.servers.get(&machine.record().old_primary).filter(|old| old.alive && !old.cut)?;
         let cause = &machine.record().cause;
         let shown = cause.is_forced() || cause.hands_over() || !old.writable();

@@ -16,11 +16,11 @@ use proptest::prelude::*;
 
 use super::{
     drive,
-    fleet::{Fate, Server, World, addr, policy, trx},
+    fleet::{Delivery, Server, World, addr, policy, trx},
 };
 
 /// Builds a cluster whose primary is alive.
-fn living(replicas: Vec<Server>, wait_count: u32) -> World {
+fn live_primary_world(replicas: Vec<Server>, wait_count: u32) -> World {
     let mut world = World::new(replicas, wait_count, 10);
     world.sends = true;
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
@@ -44,7 +44,7 @@ fn run(world: &mut World, policy: &Policy, candidate: Option<usize>, dead: bool)
 }
 
 /// Asserts that no server was promoted, the old primary is writable, and the replicas' receivers are running.
-fn as_before(world: &World, record: &Recovery) {
+fn assert_rolled_back(world: &World, record: &Recovery) {
     assert!(record.new_primary.is_none(), "{record:?}");
     let old = &world.servers[&addr(0)];
     assert!(!old.read_only && !old.offline, "{}", world.log.join("\n"));
@@ -54,7 +54,7 @@ fn as_before(world: &World, record: &Recovery) {
 
 #[test]
 fn forced_failover_of_a_live_primary_loses_nothing() {
-    let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+    let mut world = live_primary_world(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
     let record = run(&mut world, &policy(3), None, false);
     assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
     let new = record.new_primary.unwrap();
@@ -65,7 +65,7 @@ fn forced_failover_of_a_live_primary_loses_nothing() {
 
 #[test]
 fn live_semi_sync_primary_is_fenced_before_the_choice() {
-    let mut world = living(vec![Server::replica(1, 8, 10), Server::replica(2, 9, 9)], 1);
+    let mut world = live_primary_world(vec![Server::replica(1, 8, 10), Server::replica(2, 9, 9)], 1);
     let record = run(&mut world, &policy(3), None, false);
     assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(1))));
     assert_eq!(record.lost, Some(Loss::None));
@@ -77,7 +77,7 @@ fn requested_server_is_promoted_despite_rule_preferences() {
     let mut policy = policy(3);
     policy.servers.get_mut(&addr(1)).unwrap().promotion = Some(PromotionRule::Must);
     policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::PreferNot);
-    let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
+    let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
     let record = run(&mut world, &policy, Some(2), false);
     assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(2))));
     assert_eq!(record.lost, Some(Loss::None));
@@ -106,8 +106,8 @@ fn failover_is_refused_if_the_requested_server_cannot_catch_up() {
 #[test]
 fn no_second_server_is_made_writable_while_the_first_is_unreachable() {
     for candidate in [None, Some(1)] {
-        let mut world = living([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
-        world.cut_once_open = vec![1, 3];
+        let mut world = live_primary_world([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
+        world.cut_once_writable = vec![1, 3];
         let mut machine = force(&world, &policy(5), candidate, false);
         let ended = world.run(&mut machine, 4000, |_| 0);
         assert!(world.servers[&addr(1)].writable() && !ended, "{:?}\n{}", machine.record(), world.log.join("\n"));
@@ -121,7 +121,7 @@ fn no_second_server_is_made_writable_while_the_first_is_unreachable() {
 fn failover_does_not_wait_for_a_requested_server_that_dies() {
     for case in 0..32 {
         let (dead, wait_count, dies_after) = (case & 1 == 0, case >> 1 & 1, case >> 2);
-        let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
+        let mut world = live_primary_world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
         world.servers.get_mut(&addr(0)).unwrap().alive = !dead;
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
         let mut machine = force(&world, &policy(3), Some(1), dead);
@@ -137,7 +137,7 @@ fn failover_does_not_wait_for_a_requested_server_that_dies() {
 #[test]
 fn next_executor_keeps_the_replacement_of_the_requested_server() {
     for effects in 30..60 {
-        let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
+        let mut world = live_primary_world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
         let mut machine = force(&world, &policy(4), Some(1), false);
         if world.run(&mut machine, effects, |_| 0) {
@@ -155,7 +155,7 @@ fn next_executor_keeps_the_replacement_of_the_requested_server() {
 #[test]
 fn server_that_died_after_the_epoch_write_is_awaited_if_others_are_behind() {
     for returns in [true, false] {
-        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
+        let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
         let mut machine = force(&world, &policy(3), Some(1), false);
         assert!(!world.run(&mut machine, 200, |_| 0), "{:?}", machine.record());
@@ -172,24 +172,24 @@ fn server_that_died_after_the_epoch_write_is_awaited_if_others_are_behind() {
 
 #[test]
 fn unreachable_primary_is_not_replaced_without_semi_sync() {
-    let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+    let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     let record = run(&mut world, &policy(3), None, false);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     assert!(record.message.contains("could still accept writes"), "{}", record.message);
 }
 
 #[test]
 fn unreachable_primary_is_replaced_only_with_the_full_fencing_quorum() {
     let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)];
-    let mut world = living(replicas.clone(), 1);
+    let mut world = live_primary_world(replicas.clone(), 1);
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     assert_eq!(run(&mut world, &policy(3), None, false).phase, Phase::Succeeded);
     replicas[1].alive = false;
-    let mut world = living(replicas, 1);
+    let mut world = live_primary_world(replicas, 1);
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     let record = run(&mut world, &policy(3), None, false);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     assert!(record.message.contains("1 of the 2 replicas"), "{}", record.message);
 }
 
@@ -201,7 +201,7 @@ fn refusal_after_fencing_makes_the_old_primary_writable_again() {
         replicas[0].received = replicas[0].executed.clone();
         let mut policy = policy(3);
         policy.failover.data_loss = Some(DataLoss::Refuse);
-        let mut world = living(replicas, wait_count);
+        let mut world = live_primary_world(replicas, wait_count);
         // Without semi-sync, stop the receivers so that the replicas get no more transactions.
         for index in [1, 2] {
             world.servers.get_mut(&addr(index)).unwrap().receiver = wait_count > 0;
@@ -210,7 +210,7 @@ fn refusal_after_fencing_makes_the_old_primary_writable_again() {
         for server in world.servers.values_mut() {
             server.receiver = true;
         }
-        as_before(&world, &record);
+        assert_rolled_back(&world, &record);
         assert!(record.message.contains("split-brain"), "{}", record.message);
         assert_eq!(world.servers[&addr(0)].source_side, wait_count > 0);
     }
@@ -220,7 +220,7 @@ fn refusal_after_fencing_makes_the_old_primary_writable_again() {
 fn old_primary_is_fenced_again_when_it_returns_writable() {
     let policy = policy(3);
     let fenced_after = |effects: usize| {
-        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+        let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
         let mut machine = force(&world, &policy, None, false);
         world.run(&mut machine, effects, |_| 0);
         world.servers[&addr(0)].offline.then_some((world, machine))
@@ -246,10 +246,10 @@ fn job_presumes_the_old_primary_dead_until_it_responds() {
         let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
         let mut leader = force(&world, &policy, None, true);
         leader.leave_to("job".to_owned(), When::AtOnce);
-        world.drive(&mut leader, 100, |_| Fate::Fine);
+        world.drive(&mut leader, 100, |_| Delivery::Succeeds);
         assert!(leader.left(), "{}", world.log.join("\n"));
         (world.sends, world.servers.get_mut(&addr(0)).unwrap().alive) = (back, back);
-        let mut job = world.employ(&policy);
+        let mut job = world.resume_as_job(&policy);
         assert!(world.run(&mut job, 4000, |_| 0), "{}", world.log.join("\n"));
         assert_eq!(job.record().phase, Phase::Succeeded, "{}", job.record().message);
         let new = &world.servers[job.record().new_primary.as_ref().unwrap()];
@@ -289,7 +289,7 @@ proptest! {
             server.acker = shape.2;
             server
         };
-        let mut world = living(shapes.iter().enumerate().map(replica).collect(), wait_count);
+        let mut world = live_primary_world(shapes.iter().enumerate().map(replica).collect(), wait_count);
         world.servers.get_mut(&addr(0)).unwrap().cut = hidden;
         let policy = policy(shapes.len() + 1);
         let mut pick = drive::order(order);
@@ -298,7 +298,7 @@ proptest! {
             if world.run(&mut machine, crash, &mut pick) {
                 break;
             }
-            machine = if world.journal.is_some() { world.resume(&policy) } else { force(&world, &policy, candidate, false) };
+            machine = if world.persisted.is_some() { world.resume(&policy) } else { force(&world, &policy, candidate, false) };
         }
         let ended = world.run(&mut machine, 6000, &mut pick);
         let record = machine.record();
@@ -338,7 +338,7 @@ fn stalled(world: &mut World, policy: &Policy) -> Recovery {
 #[test]
 fn stalled_primary_is_fenced_without_setting_read_only_first() {
     for wait_count in [0, 1] {
-        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
         world.sends = false;
         let record = stalled(&mut world, &policy(3));
         assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
@@ -364,7 +364,7 @@ fn forced_while_it_hangs(world: &mut World, hung_ms: u64, binlog_writes: Option<
 #[test]
 fn forced_failover_fences_a_primary_with_hung_commits_immediately() {
     for wait_count in [0, 1] {
-        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        let mut world = live_primary_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
         world.open_book = true;
         let record = forced_while_it_hangs(&mut world, Stall::TELL_MS, Some(7));
         assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
@@ -378,7 +378,7 @@ fn forced_failover_fences_a_primary_with_hung_commits_immediately() {
 #[test]
 fn primary_with_possibly_slow_commits_is_made_read_only_first() {
     for (hung_ms, binlog_writes) in [(Stall::TELL_MS - 1, Some(7)), (Stall::TELL_MS, None)] {
-        let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+        let mut world = live_primary_world(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
         let record = forced_while_it_hangs(&mut world, hung_ms, binlog_writes);
         assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
         assert!(on_old(&world, "SetReadOnly").is_some() && record.evidence.is_empty(), "{:#?}", world.log);
@@ -389,7 +389,7 @@ fn primary_with_possibly_slow_commits_is_made_read_only_first() {
 #[test]
 fn commits_from_before_a_hang_are_awaited_for_a_limited_time() {
     for sends in [true, false] {
-        let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+        let mut world = live_primary_world(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
         (world.sends, world.open_book) = (sends, true);
         let record = forced_while_it_hangs(&mut world, Stall::TELL_MS, Some(7));
         assert_eq!(record.phase, Phase::Succeeded, "{record:?}");

@@ -22,7 +22,7 @@ enum Target {
 /// `None` if the first leader had already finished.
 fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
     let mut world = start.clone();
-    if world.run(&mut machine(start, 1), effects, |_| 0) || world.journal.as_ref()?.phase.finished() {
+    if world.run(&mut machine(start, 1), effects, |_| 0) || world.persisted.as_ref()?.phase.finished() {
         return None;
     }
     world.hangs = (target == Target::Stalls).then_some(1);
@@ -47,15 +47,15 @@ fn interrupted_switchover_ends_with_one_complete_writable_server() {
             let ends: Vec<_> = (1..STEPS).map_while(|effects| interrupted(&start, effects, target)).collect();
             assert!(ends.len() > 10, "{} effects", ends.len());
             for (effects, world) in ends.iter().enumerate() {
-                let record = world.journal.as_ref().unwrap();
-                let told = format!("{target:?} after {effects}: {record:?}\n{}", world.log.join("\n"));
+                let record = world.persisted.as_ref().unwrap();
+                let message = format!("{target:?} after {effects}: {record:?}\n{}", world.log.join("\n"));
                 let primary = record.new_primary.clone().filter(|_| record.phase == Phase::Succeeded);
                 let primary = &world.servers[&primary.unwrap_or_else(|| addr(0))];
                 let open = world.servers.values().filter(|server| server.writable()).map(|server| server.index);
                 // A target that died after becoming the primary is left to the next failover.
                 let wanted: Vec<_> = primary.alive.then_some(primary.index).into_iter().collect();
-                assert_eq!(open.collect::<Vec<_>>(), wanted, "{told}");
-                assert!(record.phase.finished() && primary.executed.contains(&trx(0, 10)), "{told}");
+                assert_eq!(open.collect::<Vec<_>>(), wanted, "{message}");
+                assert!(record.phase.finished() && primary.executed.contains(&trx(0, 10)), "{message}");
             }
         }
     }

@@ -13,14 +13,14 @@ impl World {
     pub fn check(&self, machine: &Machine) {
         let log = || self.log.join("\n");
         // With asynchronous replication, nothing can keep a partitioned old primary from confirming commits.
-        let counts = |server: &&Server| self.acknowledges(server) && (self.wait_count > 0 || server.index > 0);
-        let acknowledging: Vec<_> = self.servers.values().filter(counts).map(|server| server.index).collect();
-        assert!(acknowledging.len() <= 1, "I3: {acknowledging:?} acknowledge together\n{}", log());
+        let counts = |server: &&Server| self.can_confirm(server) && (self.wait_count > 0 || server.index > 0);
+        let confirming: Vec<_> = self.servers.values().filter(counts).map(|server| server.index).collect();
+        assert!(confirming.len() <= 1, "I3: {confirming:?} acknowledge together\n{}", log());
         if let Some(routed) = &self.routed {
             let server = &self.servers[routed];
             let fine = server.index == 0 || !server.read_only || server.restarted;
             assert!(fine, "I9: {routed} is routed and not writable\n{}", log());
-            let other = acknowledging.iter().find(|index| **index > 0 && **index != server.index);
+            let other = confirming.iter().find(|index| **index > 0 && **index != server.index);
             assert!(
                 other.is_none() || server.index == 0 || !server.writable(),
                 "I9: {routed} is routed and {other:?} is the primary\n{}",
@@ -29,15 +29,15 @@ impl World {
         }
         if machine.record().phase.promoted() && self.wait_count > 0 {
             let primary = &self.servers[machine.record().new_primary.as_ref().unwrap()];
-            let told = match &machine.record().lost {
+            let reported_loss = match &machine.record().lost {
                 Some(Loss::AtLeast(set)) => set.clone(),
                 _ => GtidSet::default(),
             };
-            let missing = self.acknowledged.subtract(&primary.executed).subtract(&told);
+            let missing = self.confirmed.subtract(&primary.executed).subtract(&reported_loss);
             assert!(missing.is_empty(), "I1: {missing} lost\n{}", log());
         }
         if machine.record().phase != Phase::Pending {
-            assert!(self.journal.is_some(), "no record, no step");
+            assert!(self.persisted.is_some(), "no record, no step");
         }
     }
 }

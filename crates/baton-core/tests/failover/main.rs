@@ -5,27 +5,26 @@
 //! same time (I3), and that the machine finishes (I6).
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod ack_shortage;
+mod already_repointed;
 mod appliers;
 mod cases;
 mod chaos;
 mod drive;
 mod filtered;
 mod fleet;
-mod following;
 mod forced;
-
-mod found;
+mod handoff;
 mod interrupted;
 mod invariants;
-mod journal;
-mod late;
-mod moved;
+mod late_results;
+mod maintenance;
 mod properties;
+mod readdressed;
 mod records;
+mod regressions;
 mod relocation;
 mod reopening;
-mod resting;
 mod rolled_back;
 mod servers;
-mod shortage;
 mod switchover;

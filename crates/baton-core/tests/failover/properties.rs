@@ -49,7 +49,7 @@ proptest! {
             if world.run(&mut machine, crash, &mut pick) {
                 break;
             }
-            machine = if world.journal.is_some() { world.resume(&policy) } else { world.machine(&policy) };
+            machine = if world.persisted.is_some() { world.resume(&policy) } else { world.machine(&policy) };
         }
         let ended = world.run(&mut machine, 4000, &mut pick);
         let record = machine.record();

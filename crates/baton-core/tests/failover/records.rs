@@ -7,7 +7,7 @@ use baton_core::{
     time::Mono,
 };
 
-use super::fleet::{Fate, World, addr};
+use super::fleet::{Delivery, World, addr};
 
 impl World {
     /// Lets the next leader take over the record and resume the recovery.
@@ -23,51 +23,51 @@ impl World {
     }
 
     /// Lets a Job claim the record and resume the recovery.
-    pub fn employ(&mut self, policy: &Policy) -> Machine {
-        let snapshot = self.first_look();
+    pub fn resume_as_job(&mut self, policy: &Policy) -> Machine {
+        let snapshot = self.first_snapshot();
         self.take(&snapshot, policy, Mono::default())
     }
 
     fn take(&mut self, snapshot: &Snapshot, policy: &Policy, since: Mono) -> Machine {
         let executor = format!("b{}", self.log.len());
-        let record = self.journal.as_mut().unwrap();
+        let record = self.persisted.as_mut().unwrap();
         record.executor.clone_from(&executor);
         Machine::resume(record.clone(), snapshot, policy, &executor, (since, 0))
     }
 
     /// Returns the snapshot of a Job, which has one probe of each server and no history.
-    fn first_look(&self) -> Snapshot {
+    fn first_snapshot(&self) -> Snapshot {
         let mut snapshot = Snapshot { at: self.now, primary: Some(addr(0)), ..Snapshot::default() };
         for (key, server) in self.servers.iter().filter(|(_, server)| !server.hidden) {
             let attached = u32::try_from(self.attached(server.index).len()).unwrap();
-            let seen = Box::new(server.observe(self.now, attached, self.wait_count, false));
-            let look = if server.alive && !server.cut { Ok(seen) } else { Err(self.silence(server)) };
-            snapshot.servers.entry(key.clone()).or_default().apply(look);
+            let probe = Box::new(server.observe(self.now, attached, self.wait_count, false));
+            let result = if server.alive && !server.cut { Ok(probe) } else { Err(self.probe_failure(server)) };
+            snapshot.servers.entry(key.clone()).or_default().apply(result);
         }
         snapshot
     }
 
-    pub fn save(&mut self, machine: &Machine, fate: Fate) -> Result<(), String> {
+    pub fn save(&mut self, machine: &Machine, delivery: Delivery) -> Result<(), String> {
         let record = machine.record();
-        let theirs = |journal: &Recovery| journal.executor != record.executor;
-        if self.journal.as_ref().is_some_and(theirs) {
+        let theirs = |persisted: &Recovery| persisted.executor != record.executor;
+        if self.persisted.as_ref().is_some_and(theirs) {
             return Err("lost".to_owned());
         }
-        if fate != Fate::NotDone {
-            self.journal = Some(record.clone());
+        if delivery != Delivery::RequestLost {
+            self.persisted = Some(record.clone());
         }
-        if fate == Fate::Fine { Ok(()) } else { Err("unavailable".to_owned()) }
+        if delivery == Delivery::Succeeds { Ok(()) } else { Err("unavailable".to_owned()) }
     }
 
     /// Hands the record off to its Job. Succeeds if it was already handed off.
-    pub fn leave(&mut self, machine: &Machine, fate: Fate) -> Result<(), String> {
-        if self.journal.as_ref().is_some_and(|journal| !journal.executor.is_empty()) {
-            let saved = self.save(machine, fate);
-            let ours = |journal: &&mut Recovery| journal.executor == machine.record().executor;
-            if fate != Fate::NotDone
-                && let Some(journal) = self.journal.as_mut().filter(ours)
+    pub fn leave(&mut self, machine: &Machine, delivery: Delivery) -> Result<(), String> {
+        if self.persisted.as_ref().is_some_and(|persisted| !persisted.executor.is_empty()) {
+            let saved = self.save(machine, delivery);
+            let ours = |persisted: &&mut Recovery| persisted.executor == machine.record().executor;
+            if delivery != Delivery::RequestLost
+                && let Some(persisted) = self.persisted.as_mut().filter(ours)
             {
-                journal.executor.clear();
+                persisted.executor.clear();
             }
             return saved;
         }

@@ -17,7 +17,7 @@ use proptest::prelude::*;
 
 use super::{
     drive,
-    fleet::{self, Fate, Server, World, addr, trx},
+    fleet::{self, Delivery, Server, World, addr, trx},
 };
 
 fn policy(servers: usize) -> Policy {
@@ -27,9 +27,9 @@ fn policy(servers: usize) -> Policy {
 }
 
 /// Builds a cluster whose primary has restarted read-only with every transaction.
-fn closed(replicas: Vec<Server>, wait_count: u32) -> World {
+fn read_only_world(replicas: Vec<Server>, wait_count: u32) -> World {
     let mut world = World::new(replicas, wait_count, 10);
-    (world.tidy, world.open_book) = (false, true);
+    (world.strict_repoint, world.open_book) = (false, true);
     let old = world.servers.get_mut(&addr(0)).unwrap();
     (old.alive, old.read_only) = (true, true);
     world
@@ -49,7 +49,7 @@ fn read_only_primary_becomes_writable_in_a_new_epoch_and_replicas_start() {
     for wait_count in [0, 1] {
         let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 8, 9)];
         replicas[0].receiver = false;
-        let mut world = closed(replicas, wait_count);
+        let mut world = read_only_world(replicas, wait_count);
         let policy = policy(3);
         let mut machine = begin(&world, &policy);
         assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
@@ -71,7 +71,7 @@ fn read_only_primary_becomes_writable_in_a_new_epoch_and_replicas_start() {
 
 #[test]
 fn recovery_fails_promptly_if_the_read_only_primary_dies() {
-    let mut world = closed(vec![Server::replica(1, 10, 10)], 0);
+    let mut world = read_only_world(vec![Server::replica(1, 10, 10)], 0);
     let policy = policy(2);
     world.servers.get_mut(&addr(0)).unwrap().dies_after = Some(2);
     let (mut machine, at) = (begin(&world, &policy), world.now);
@@ -93,7 +93,7 @@ fn primary_stays_read_only_if_a_precondition_no_longer_holds() {
     ];
     for (change, why) in changes {
         for effects in 1..4 {
-            let mut world = closed(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+            let mut world = read_only_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
             let mut policy = policy(3);
             let mut machine = begin(&world, &policy);
             world.run(&mut machine, effects, |_| 0);
@@ -113,7 +113,7 @@ fn primary_stays_read_only_if_a_precondition_no_longer_holds() {
 #[test]
 fn primary_is_not_made_writable_without_its_managed_semi_sync() {
     for source in [0, 5] {
-        let mut world = closed(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+        let mut world = read_only_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
         let policy = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy(3) };
         let (mut snapshot, ackers) = (world.snapshot(), [addr(1), addr(2)].into());
         snapshot.ledger.written = Some(Membership { source: addr(source), acks: 1, ackers, uuids: [].into() });
@@ -131,7 +131,7 @@ fn stopped_replica_of_another_source_stays_stopped_and_does_not_count() {
         let mut replicas = [1, 2, 3].map(|index| Server::replica(index, 10, 10));
         (replicas[1].source, replicas[1].receiver) = (Some(3), false);
         (replicas[2].source, replicas[2].receiver) = (None, false);
-        let mut world = closed(replicas.into(), 1);
+        let mut world = read_only_world(replicas.into(), 1);
         let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1 }), ..policy(4) };
         let (mut snapshot, ackers) = (world.snapshot(), [addr(1), addr(2)].into());
         snapshot.ledger.written = Some(Membership { source: addr(0), acks, ackers, uuids: [].into() });
@@ -139,8 +139,8 @@ fn stopped_replica_of_another_source_stays_stopped_and_does_not_count() {
         assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
         assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));
         assert_eq!(world.servers[&addr(0)].writable(), acks == 1, "{:?}", machine.record());
-        let told = machine.record().message.contains("a commit would wait for 2 replicas, and 1 answer");
-        assert_eq!(told, acks == 2, "{:?}", machine.record());
+        let reported = machine.record().message.contains("a commit would wait for 2 replicas, and 1 answer");
+        assert_eq!(reported, acks == 2, "{:?}", machine.record());
     }
 }
 
@@ -168,7 +168,7 @@ fn fenced_old_primary_becomes_writable_again_if_the_failover_aborts() {
                 effects.extend(machine.step(gate(world.now), Event::OldAnswers(Box::new(seen))));
             }
             let event = match effects.pop_front() {
-                Some(effect) => world.perform(effect, &machine, Fate::Fine, gate(world.now).leader_until),
+                Some(effect) => world.perform(effect, &machine, Delivery::Succeeds, gate(world.now).leader_until),
                 None => Some(Event::Tick),
             };
             world.now = world.now.plus_ms(5);
@@ -199,7 +199,7 @@ proptest! {
             server.receiver = *started;
             server
         };
-        let mut world = closed(shapes.iter().enumerate().map(replica).collect(), wait_count);
+        let mut world = read_only_world(shapes.iter().enumerate().map(replica).collect(), wait_count);
         let policy = policy(shapes.len() + 1);
         let mut pick = drive::order(order);
         let mut machine = begin(&world, &policy);
@@ -207,7 +207,7 @@ proptest! {
             if world.run(&mut machine, crash, &mut pick) {
                 break;
             }
-            machine = if world.journal.is_some() { world.resume(&policy) } else { begin(&world, &policy) };
+            machine = if world.persisted.is_some() { world.resume(&policy) } else { begin(&world, &policy) };
         }
         let ended = world.run(&mut machine, 6000, &mut pick);
         let record = machine.record();

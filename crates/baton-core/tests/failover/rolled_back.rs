@@ -10,8 +10,8 @@ use baton_core::{
 };
 
 use super::{
-    fleet::{Fate, Server, World, addr, policy, trx},
-    switchover::{as_before, machine, run, world},
+    fleet::{Delivery, Server, World, addr, policy, trx},
+    switchover::{assert_rolled_back, machine, run, world},
 };
 
 fn three(wait_count: u32) -> World {
@@ -24,7 +24,7 @@ fn replicas_are_not_stopped_or_repointed_for_a_dead_target() {
     let mut world = three(1);
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(1);
     let record = run(&mut world);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     let leaves = |step: &str| ["StopReceiver", "Join"].contains(&step);
     assert!(!record.steps.iter().any(|step| leaves(&step.step)), "{record:?}");
 }
@@ -46,7 +46,7 @@ fn replicas_being_repointed_to_the_target_are_repointed_back() {
         let ended = world.run(&mut machine, 4000, |due| due - 1);
         assert!(ended, "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
         assert!(world.log.iter().any(|line| line.contains("Repoint")), "{:#?}", world.log);
-        as_before(&world, machine.record());
+        assert_rolled_back(&world, machine.record());
     }
 }
 
@@ -55,11 +55,15 @@ fn replicas_being_repointed_to_the_target_are_repointed_back() {
 fn rollback_disables_the_semi_sync_source_side_on_the_target() {
     let mut world = three(1);
     let mut machine = machine(&world, 1);
-    world.drive(&mut machine, 400, |effect| if *effect == Effect::Save { Fate::NotDone } else { Fate::Fine });
+    world.drive(
+        &mut machine,
+        400,
+        |effect| if *effect == Effect::Save { Delivery::RequestLost } else { Delivery::Succeeds },
+    );
     let waits = format!("Act({:?}, SemiSyncSource {{ on: true", addr(1));
     assert!(world.log.iter().any(|line| line.contains(&waits)), "{:#?}", world.log);
     assert!(!world.servers[&addr(1)].source_side, "its applier waits: {}", world.log.join("\n"));
-    as_before(&world, machine.record());
+    assert_rolled_back(&world, machine.record());
 }
 
 /// The old primary was made writable again after replica 2 had been repointed, and the abort could not be persisted.
@@ -67,12 +71,12 @@ fn rollback_disables_the_semi_sync_source_side_on_the_target() {
 fn next_executor_does_not_restart_an_aborted_switchover() {
     let mut world = three(1);
     let mut machine = machine(&world, 1);
-    world.drive(&mut machine, 7, |_| Fate::Fine);
+    world.drive(&mut machine, 7, |_| Delivery::Succeeds);
     assert_eq!((world.servers[&addr(2)].source, &world.routed), (Some(1), &None), "{}", world.log.join("\n"));
     world.servers.get_mut(&addr(0)).unwrap().read_only = false;
     let (mut next, before) = (world.resume_late(&policy(4)), world.log.len());
     assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
-    as_before(&world, next.record());
+    assert_rolled_back(&world, next.record());
     assert!(!world.log[before..].iter().any(|line| line.contains("BlockWrites")), "{:#?}", world.log);
     assert_eq!(next.record().message, "leadership changed before the new primary accepted writes");
     assert_eq!(world.routed, Some(addr(0)), "{}", world.log.join("\n"));
@@ -92,8 +96,8 @@ fn clients_are_routed_back_even_if_a_replica_hangs() {
             Some(effect) => {
                 let fails = !failed && matches!(effect, Effect::Route(Some(_)));
                 failed |= fails;
-                let fate = if fails { Fate::NotDone } else { Fate::Fine };
-                world.perform(effect, &machine, fate, gate(world.now).leader_until)
+                let delivery = if fails { Delivery::RequestLost } else { Delivery::Succeeds };
+                world.perform(effect, &machine, delivery, gate(world.now).leader_until)
             }
             None => Some(Event::Tick),
         };

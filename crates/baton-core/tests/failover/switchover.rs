@@ -14,7 +14,7 @@ use baton_core::{
 };
 use proptest::prelude::*;
 
-use super::fleet::{Fate, Server, World, addr, policy, trx};
+use super::fleet::{Delivery, Server, World, addr, policy, trx};
 
 const MAX_BLOCK_MS: u64 = 1000;
 
@@ -30,10 +30,10 @@ pub fn world(replicas: Vec<Server>, wait_count: u32) -> World {
 }
 
 pub fn machine(world: &World, to: usize) -> Machine {
-    machine_by(world, to, &policy(3))
+    machine_with_policy(world, to, &policy(3))
 }
 
-pub fn machine_by(world: &World, to: usize, policy: &Policy) -> Machine {
+pub fn machine_with_policy(world: &World, to: usize, policy: &Policy) -> Machine {
     let cause = Cause { analysis: SWITCHOVER.to_owned(), server: addr(0), reason: "a drill".to_owned() };
     let executor = format!("a{}", world.log.len());
     let mut machine = Machine::new(&world.snapshot(), policy, cause, Epoch(7), &executor, world.now);
@@ -59,7 +59,7 @@ fn position(world: &World, what: &str) -> usize {
 
 /// Asserts that the switchover was rolled back: only the old primary is writable, and all live replicas replicate from
 /// it.
-pub fn as_before(world: &World, record: &Recovery) {
+pub fn assert_rolled_back(world: &World, record: &Recovery) {
     let log = world.log.join("\n");
     assert!(
         matches!(record.phase, Phase::Failed | Phase::Refused) && record.new_primary.is_none(),
@@ -92,7 +92,7 @@ fn primary_that_cannot_block_writes_is_left_unchanged() {
     let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
     world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11);
     let record = run(&mut world);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     assert!(record.message.contains("a commit holds it up"), "{}", record.message);
     assert!(
         world.routed == Some(addr(0)) && !record.steps.iter().any(|step| step.step == "StopReceiver"),
@@ -106,7 +106,7 @@ fn switchover_is_rolled_back_when_the_write_block_times_out() {
     // The transactions that the target lacks were written after the old primary's last probe.
     (world.sends, world.open_book) = (false, false);
     let record = run(&mut world);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     assert!(record.message.contains("nobody could write for 1000 ms"), "{}", record.message);
     let opened = record.steps.iter().find(|step| step.step == "Unfence" && step.outcome == Outcome::Done).unwrap();
     assert!(opened.started_ms + opened.took_ms < MAX_BLOCK_MS + 1000, "{opened:?}");
@@ -117,7 +117,7 @@ fn writes_are_not_blocked_for_a_target_that_does_not_catch_up() {
     let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
     world.sends = false;
     let record = run(&mut world);
-    as_before(&world, &record);
+    assert_rolled_back(&world, &record);
     assert!(record.message.contains("does not catch up"), "{}", record.message);
     assert!(!record.steps.iter().any(|step| step.step == "BlockWrites"), "{record:?}");
 }
@@ -128,7 +128,7 @@ fn switchover_is_rolled_back_if_the_target_dies_before_the_epoch_write() {
         let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
         let record = run(&mut world);
-        as_before(&world, &record);
+        assert_rolled_back(&world, &record);
         let at = |what: &str| record.steps.iter().find(|step| step.step == what).map(|step| step.started_ms);
         let blocked_ms = at("BlockWrites").map_or(0, |blocked| at("Unfence").unwrap() - blocked);
         assert!(blocked_ms < MAX_BLOCK_MS / 2, "clients waited {blocked_ms} ms for one that was gone: {record:?}");
@@ -146,7 +146,7 @@ fn next_executor_completes_a_switchover_after_the_epoch_write() {
             world.run(&mut machine(&start, 1), effects, |_| 0);
             let begun = world.log.iter().any(|line| line.contains("WriteEpoch"));
             // Without semi-sync, also wait until the record states that the old primary is fenced.
-            (begun && (wait_count > 0 || world.journal.as_ref().unwrap().stored().closed)).then_some(world)
+            (begun && (wait_count > 0 || world.persisted.as_ref().unwrap().stored().closed)).then_some(world)
         };
         let mut world = (1..200).find_map(begun).unwrap();
         match (dead, wait_count) {
@@ -168,13 +168,13 @@ fn next_executor_completes_a_switchover_after_the_epoch_write() {
 fn leader_that_cannot_renew_its_lease_rolls_back_in_time() {
     let mut behind = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
     (behind.sends, behind.open_book) = (false, false);
-    gives_back(behind);
-    gives_back(world([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1));
+    assert_old_becomes_writable(behind);
+    assert_old_becomes_writable(world([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1));
 }
 
 /// Runs a switchover in which all API writes fail once writes are blocked, and asserts that the old primary ends up
 /// writable.
-fn gives_back(mut world: World) {
+fn assert_old_becomes_writable(mut world: World) {
     let mut machine = machine(&world, 1);
     let mut effects = VecDeque::from(machine.step(Gate { now: world.now, leader_until: Mono(u64::MAX) }, Event::Start));
     let mut until = Mono(u64::MAX);
@@ -185,7 +185,7 @@ fn gives_back(mut world: World) {
         let event = match effects.pop_front() {
             Some(effect) => {
                 let lost = until < Mono(u64::MAX) && matches!(effect, Effect::Save | Effect::Route(_));
-                world.perform(effect, &machine, if lost { Fate::NotDone } else { Fate::Fine }, until)
+                world.perform(effect, &machine, if lost { Delivery::RequestLost } else { Delivery::Succeeds }, until)
             }
             None => Some(Event::Tick),
         };
@@ -200,17 +200,17 @@ fn gives_back(mut world: World) {
 #[test]
 fn semi_sync_replicas_are_repointed_to_the_target_before_the_choice() {
     let replicas = || [1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec();
-    let mut calm = world(replicas(), 1);
-    let record = run(&mut calm);
+    let mut undisturbed = world(replicas(), 1);
+    let record = run(&mut undisturbed);
     assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
-    assert!(position(&calm, "BlockWrites") < position(&calm, "Join"), "{:#?}", calm.log);
+    assert!(position(&undisturbed, "BlockWrites") < position(&undisturbed, "Join"), "{:#?}", undisturbed.log);
     let count = |what: &str| record.steps.iter().filter(|step| step.step == what).count();
     assert_eq!((count("StopReceiver"), count("Join"), count("Repoint")), (1, 2, 0), "each once: {record:?}");
     for dies_after in 0..4 {
         let mut world = world(replicas(), 1);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
         let record = run(&mut world);
-        as_before(&world, &record);
+        assert_rolled_back(&world, &record);
     }
 }
 
@@ -219,13 +219,13 @@ fn semi_sync_replicas_are_repointed_to_the_target_before_the_choice() {
 fn next_executor_restores_replicas_repointed_before_the_choice() {
     let mut world = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
     let mut machine = machine(&world, 1);
-    world.drive(&mut machine, 7, |_| Fate::Fine);
+    world.drive(&mut machine, 7, |_| Delivery::Succeeds);
     assert_eq!(world.servers[&addr(2)].source, Some(1), "{}", world.log.join("\n"));
-    assert_eq!(world.journal.as_ref().and_then(|record| record.new_primary.clone()), None);
+    assert_eq!(world.persisted.as_ref().and_then(|record| record.new_primary.clone()), None);
     world.servers.get_mut(&addr(1)).unwrap().alive = false;
     let mut next = world.resume(&policy(3));
     assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
-    as_before(&world, next.record());
+    assert_rolled_back(&world, next.record());
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn next_executor_undoes_an_unrecorded_write_block() {
     world.drive(&mut machine, 200, |effect| {
         let lost = blocked;
         blocked |= matches!(effect, Effect::Act(_, Action::BlockWrites, _));
-        if lost { Fate::NotDone } else { Fate::Fine }
+        if lost { Delivery::RequestLost } else { Delivery::Succeeds }
     });
     assert!(!world.servers[&addr(0)].writable(), "{}", world.log.join("\n"));
     world.servers.get_mut(&addr(1)).unwrap().alive = false;
@@ -272,7 +272,7 @@ fn next_executor_undoes_an_unrecorded_write_block() {
 
 /// Returns a cluster after an unrecorded rollback. Server 1 was chosen and died while applying its relay log, all
 /// record writes after the choice failed, and the old primary is writable again.
-fn given_back() -> World {
+fn after_unrecorded_rollback() -> World {
     let mut world = world(vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10)], 0);
     (world.open_book, world.hangs) = (false, Some(1));
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
@@ -281,9 +281,9 @@ fn given_back() -> World {
     world.drive(&mut machine, 200, |effect| {
         let lost = chosen && matches!(effect, Effect::Save);
         chosen |= matches!(effect, Effect::Save);
-        if lost { Fate::NotDone } else { Fate::Fine }
+        if lost { Delivery::RequestLost } else { Delivery::Succeeds }
     });
-    let stored = world.journal.as_ref().unwrap().stored();
+    let stored = world.persisted.as_ref().unwrap().stored();
     assert_eq!((stored.closed, stored.choice), (false, Some(addr(1))));
     assert!(world.servers[&addr(0)].writable(), "{}", world.log.join("\n"));
     let chosen = world.servers.get_mut(&addr(1)).unwrap();
@@ -294,7 +294,7 @@ fn given_back() -> World {
 
 #[test]
 fn next_executor_does_not_replace_an_unreachable_rolled_back_primary() {
-    let mut world = given_back();
+    let mut world = after_unrecorded_rollback();
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     let mut next = world.resume(&policy(3));
     world.run(&mut next, 4000, |_| 0);
@@ -304,12 +304,12 @@ fn next_executor_does_not_replace_an_unreachable_rolled_back_primary() {
 /// Clients have written to the old primary since the rollback, so the pre-checks may no longer hold.
 #[test]
 fn next_executor_does_not_block_writes_on_a_rolled_back_primary() {
-    let mut world = given_back();
+    let mut world = after_unrecorded_rollback();
     world.servers.get_mut(&addr(0)).unwrap().executed = trx(0, 20);
     world.sends = false;
     let (mut next, before) = (world.resume(&policy(3)), world.log.len());
     assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
-    as_before(&world, next.record());
+    assert_rolled_back(&world, next.record());
     assert!(!world.log[before..].iter().any(|line| line.contains("BlockWrites")), "{:#?}", world.log);
 }
 
@@ -318,23 +318,23 @@ proptest! {
     /// has every confirmed commit.
     #[test]
     fn lost_effects_and_responses_lose_no_confirmed_commit(
-        fates in prop::collection::vec(0..12u8, 60), wait_count in 0..2u32, target in 1..3usize, last in 2..4usize,
+        deliveries in prop::collection::vec(0..12u8, 60), wait_count in 0..2u32, target in 1..3usize, last in 2..4usize,
     ) {
         let mut world = world((1..=last).map(|index| Server::replica(index, 10, 10)).collect(), wait_count);
         // An action may have been applied although its response was lost.
-        world.tidy = false;
+        world.strict_repoint = false;
         let mut machine = machine(&world, target);
-        let mut fates = fates.into_iter();
-        world.drive(&mut machine, 6000, |_| match fates.next() {
-            Some(0) => Fate::AnswerLost,
-            Some(1) => Fate::NotDone,
-            _ => Fate::Fine,
+        let mut deliveries = deliveries.into_iter();
+        world.drive(&mut machine, 6000, |_| match deliveries.next() {
+            Some(0) => Delivery::ResponseLost,
+            Some(1) => Delivery::RequestLost,
+            _ => Delivery::Succeeds,
         });
         prop_assert!(machine.finished(), "{:?}\n{}", machine.record(), world.log.join("\n"));
         let open: Vec<_> = world.servers.values().filter(|server| server.writable()).collect();
         prop_assert!(open.len() <= 1, "{}", world.log.join("\n"));
         for server in open {
-            prop_assert!(server.executed.contains(&world.acknowledged), "{}", world.log.join("\n"));
+            prop_assert!(server.executed.contains(&world.confirmed), "{}", world.log.join("\n"));
         }
     }
 }

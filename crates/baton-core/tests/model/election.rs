@@ -4,12 +4,12 @@
 //! which no process is delayed. Each model is small and is searched exhaustively. Models with one rule deliberately
 //! broken show that the search can find two leaders.
 
-mod forget;
+mod canonical;
 mod world;
 
 use baton_core::election::{Outcome, Timing};
 use stateright::{Checker, Model, Property};
-use world::{Action, Mutation, NOW, Setup, Wire, World};
+use world::{Action, Connection, Mutation, NOW, Setup, World};
 
 const ONE_LEADER: &str = "at most one leader";
 const LEADS: &str = "somebody leads";
@@ -29,12 +29,12 @@ impl Model for Setup {
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
-        actions.extend(self.can_happen(world));
+        actions.extend(self.enabled_actions(world));
     }
 
     fn next_state(&self, last: &World, action: Action) -> Option<World> {
         let mut world = last.clone();
-        self.happen(&mut world, action);
+        self.apply_action(&mut world, action);
         Some(world)
     }
 
@@ -45,11 +45,13 @@ impl Model for Setup {
         ];
         if self.crashes {
             list.push(Property::sometimes(AFTER_CRASH, |setup: &Setup, world: &World| {
-                leads_beside(setup, world, &Wire::Crashed)
+                leads_while_other_is(setup, world, &Connection::Crashed)
             }));
         }
         if self.stops {
-            let released = |setup: &Setup, world: &World| leads_beside(setup, world, &Wire::Ended(Outcome::Released));
+            let released = |setup: &Setup, world: &World| {
+                leads_while_other_is(setup, world, &Connection::Ended(Outcome::Released))
+            };
             list.push(Property::sometimes(AFTER_RELEASE, released));
         }
         if self.prompt {
@@ -61,16 +63,16 @@ impl Model for Setup {
                 setup.leaders(world) == 1 && ended
             }));
             list.push(Property::sometimes(AFTER_LOSS, |setup: &Setup, world: &World| {
-                let lost = |wire: &Wire| matches!(wire, Wire::Ended(Outcome::Lost(_)));
-                setup.leaders(world) == 1 && world.contenders.iter().any(|each| lost(&each.wire))
+                let lost = |connection: &Connection| matches!(connection, Connection::Ended(Outcome::Lost(_)));
+                setup.leaders(world) == 1 && world.contenders.iter().any(|each| lost(&each.connection))
             }));
         }
         list
     }
 }
 
-fn leads_beside(setup: &Setup, world: &World, wire: &Wire) -> bool {
-    setup.leaders(world) == 1 && world.contenders.iter().any(|contender| contender.wire == *wire)
+fn leads_while_other_is(setup: &Setup, world: &World, connection: &Connection) -> bool {
+    setup.leaders(world) == 1 && world.contenders.iter().any(|contender| contender.connection == *connection)
 }
 
 /// Returns a lease duration of 3 ticks, a renew deadline of 2, and a retry period of 1.

@@ -5,29 +5,29 @@
 //! one safety rule disabled (feature `mutations`) show that the search finds the failure that the rule prevents.
 
 mod api;
+mod cache;
+mod convert;
 #[path = "../failover/servers.rs"]
 mod fake;
 mod graph;
-mod happen;
-mod mind;
 mod missed;
 #[cfg(feature = "mutations")]
 mod mutations;
 mod properties;
 mod servers;
 mod statements;
-mod words;
+mod transitions;
 mod world;
 
 use std::{sync::Mutex, time::Instant};
 
+use cache::MachineCache;
 use graph::Graph;
-use mind::Mind;
 use stateright::{Checker, HasDiscoveries, Model, Property};
 use world::{Action, Limits, Setup, World};
 
 /// Serializes the searches, because disabling a rule affects the whole process.
-static TURN: Mutex<()> = Mutex::new(());
+static SEARCH_LOCK: Mutex<()> = Mutex::new(());
 
 impl Model for Setup {
     type State = World;
@@ -38,12 +38,12 @@ impl Model for Setup {
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
-        actions.extend(self.can_happen(world));
+        actions.extend(self.enabled_actions(world));
     }
 
     fn next_state(&self, last: &World, action: Action) -> Option<World> {
         let mut world = last.clone();
-        self.happen(&mut world, action);
+        self.apply_action(&mut world, action);
         Some(world)
     }
 
@@ -54,11 +54,11 @@ impl Model for Setup {
 
 /// No faults or client writes beyond the failure of the primary.
 const NOTHING: Limits =
-    Limits { crashes: 0, freezes: 0, stops: 0, losses: 0, deaths: 0, cuts: 0, returns: 0, writes: 0, longs: 0 };
+    Limits { crashes: 0, freezes: 0, stops: 0, losses: 0, deaths: 0, cuts: 0, returns: 0, writes: 0, long_waits: 0 };
 
 /// Returns a model in which the primary is dead.
 fn dead(limits: Limits) -> Setup {
-    Setup { mind: Mind::new(), limits, dead: true, cut: false, reigns: 1 }
+    Setup { cache: MachineCache::new(), limits, dead: true, cut: false, epochs_max: 1 }
 }
 
 /// Returns a model in which the primary is alive and still feeds its replicas, but the operator cannot reach it.
@@ -71,14 +71,14 @@ fn search(name: &str, setup: Setup, until: HasDiscoveries) -> impl Checker<Setup
     let started = Instant::now();
     let checker = setup.checker().finish_when(until).spawn_bfs().join();
     let (states, steps) = (checker.unique_state_count(), checker.state_count());
-    let (machines, records) = checker.model().mind.size();
+    let (machines, records) = checker.model().cache.size();
     let took_s = started.elapsed().as_secs_f64();
     println!("{name}: {states} states, {steps} steps, {machines} machines, {records} records, {took_s:.1} s");
     checker
 }
 
 fn holds(name: &str, setup: Setup) {
-    let _turn = TURN.lock();
+    let _lock = SEARCH_LOCK.lock();
     let checker = search(name, setup, HasDiscoveries::AllFailures);
     assert!(checker.is_done(), "{name}: the search did not come to its end");
     checker.assert_properties();
@@ -86,7 +86,7 @@ fn holds(name: &str, setup: Setup) {
 
 /// Asserts that the recovery can finish from every state, given no further faults and the return of failed servers.
 fn ends(name: &str, setup: &Setup) {
-    let _turn = TURN.lock();
+    let _lock = SEARCH_LOCK.lock();
     let started = Instant::now();
     let graph = Graph::of(setup);
     println!("{name}: {} states from which it can end, {:.1} s", graph.size(), started.elapsed().as_secs_f64());
@@ -96,37 +96,37 @@ fn ends(name: &str, setup: &Setup) {
 }
 
 #[test]
-fn a_recovery_without_faults() {
+fn recovery_without_faults_is_safe_and_finishes() {
     holds("dead", dead(NOTHING));
     holds("cut, a write", cut(Limits { writes: 1, ..NOTHING }));
     ends("dead", &dead(NOTHING));
 }
 
 #[test]
-fn an_executor_that_dies_anywhere() {
+fn executor_may_crash_at_any_step() {
     holds("dead, a crash", dead(Limits { crashes: 1, ..NOTHING }));
     ends("dead, a crash", &dead(Limits { crashes: 1, ..NOTHING }));
 }
 
 #[test]
-fn an_answer_that_is_lost() {
+fn any_response_may_be_lost() {
     holds("dead, a loss", dead(Limits { losses: 1, ..NOTHING }));
     ends("dead, a loss", &dead(Limits { losses: 1, ..NOTHING }));
 }
 
 #[test]
-fn a_replica_that_dies_and_comes_back() {
+fn recovery_finishes_if_a_replica_restarts() {
     ends("dead, a death", &dead(Limits { deaths: 1, ..NOTHING }));
 }
 
 #[test]
-fn an_old_primary_that_comes_back() {
+fn recovery_finishes_if_the_old_primary_returns() {
     ends("dead, a return", &dead(Limits { returns: 1, ..NOTHING }));
 }
 
 #[test]
 #[ignore = "seconds when optimised: dev/README.md"]
-fn an_executor_that_freezes_and_wakes_late() {
+fn frozen_executor_that_resumes_late_is_harmless() {
     holds("dead, a freeze", dead(Limits { freezes: 1, ..NOTHING }));
     ends("dead, a freeze", &dead(Limits { freezes: 1, ..NOTHING }));
     holds("cut, a freeze, a write", cut(Limits { freezes: 1, writes: 1, ..NOTHING }));
@@ -147,7 +147,7 @@ fn two_faults_at_once() {
 
 #[test]
 #[ignore = "a minute when optimised: dev/README.md"]
-fn executors_that_die_one_after_the_other() {
+fn successive_executors_may_crash() {
     holds("dead, two crashes", dead(Limits { crashes: 2, ..NOTHING }));
     ends("dead, two crashes", &dead(Limits { crashes: 2, ..NOTHING }));
     holds("dead, a crash, a freeze", dead(Limits { crashes: 1, freezes: 1, ..NOTHING }));

@@ -2,14 +2,14 @@
 //! rates, and processes that pause, restart or shut down.
 //!
 //! Every clock always shows [`NOW`], and time passes by moving all stored timestamps into the past. Together with
-//! `forget`, this makes the state space finite, so an exhaustive search covers executions of any length.
+//! `canonicalize`, this makes the state space finite, so an exhaustive search covers executions of any length.
 //!
 //! No process is ever forced to run, so a pause is just a schedule in which others act. Except in a prompt model, a
 //! process may also wake before its sleep ends. That allows more than can really happen, and avoids storing wake times.
 //! A read is served as soon as it is sent, because a delay is equivalent to sending it later. Its response may take any
 //! time.
 
-use super::forget::{forget, names};
+use super::canonical::{canonicalize, names};
 use baton_core::{
     election::{Call, Effect, Election, Input, Outcome, Record, Seen, Stage, Timing, Version},
     time::Mono,
@@ -72,16 +72,16 @@ pub(super) struct World {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Contender {
     pub machine: Election,
-    pub wire: Wire,
+    pub connection: Connection,
     /// An abandoned write that may still reach the API server.
-    pub stray: Option<Effect>,
+    pub abandoned_write: Option<Effect>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Wire {
+pub(super) enum Connection {
     Asleep(Mono),
     Sent(Effect),
-    Answered(Input),
+    Responded(Input),
     Ended(Outcome),
     Crashed,
 }
@@ -93,8 +93,8 @@ pub(super) enum Action {
     Wake(usize),
     Serve(usize),
     Receive(usize),
-    GiveUpCall(usize),
-    ServeStray(usize),
+    AbandonCall(usize),
+    ServeAbandoned(usize),
     Stop(usize),
     Crash(usize),
     Restart(usize),
@@ -103,19 +103,19 @@ pub(super) enum Action {
 
 impl Setup {
     pub(super) fn begin(&self) -> World {
-        let contenders = (0..self.contenders.len()).map(|index| self.newcomer(index)).collect();
+        let contenders = (0..self.contenders.len()).map(|index| self.new_contender(index)).collect();
         let version = Version { uid: String::new(), resource: "0".to_owned() };
         let lease = Record { version, holder: None, duration_s: Some(1), transitions: None };
         World { lease: Some(lease), contenders, ticks: 0, vacant: 0 }
     }
 
-    fn newcomer(&self, index: usize) -> Contender {
+    fn new_contender(&self, index: usize) -> Contender {
         let identity = match self.mutation {
             Mutation::SameIdentity => "baton-0".to_owned(),
             _ => index.to_string(),
         };
         let machine = Election::new(&identity, self.contenders[index].1);
-        Contender { machine, wire: Wire::Asleep(NOW), stray: None }
+        Contender { machine, connection: Connection::Asleep(NOW), abandoned_write: None }
     }
 
     pub(super) fn leaders(&self, world: &World) -> usize {
@@ -123,14 +123,14 @@ impl Setup {
         world.contenders.iter().filter(leads).count()
     }
 
-    pub(super) fn can_happen(&self, world: &World) -> Vec<Action> {
+    pub(super) fn enabled_actions(&self, world: &World) -> Vec<Action> {
         let mut actions = Vec::new();
         for (index, contender) in world.contenders.iter().enumerate() {
             self.own_actions(world, index, contender, &mut actions);
         }
-        let busy = !actions.is_empty() || world.contenders.iter().any(|contender| contender.stray.is_some());
+        let busy = !actions.is_empty() || world.contenders.iter().any(|contender| contender.abandoned_write.is_some());
         for (index, contender) in world.contenders.iter().enumerate() {
-            self.misfortunes(index, contender, &mut actions);
+            self.fault_actions(index, contender, &mut actions);
         }
         if self.deletions && world.lease.is_some() {
             actions.push(Action::Delete);
@@ -142,25 +142,25 @@ impl Setup {
     }
 
     fn own_actions(&self, world: &World, index: usize, contender: &Contender, actions: &mut Vec<Action>) {
-        match &contender.wire {
-            Wire::Asleep(until) if !self.prompt || NOW >= *until || released_unseen(world, contender) => {
+        match &contender.connection {
+            Connection::Asleep(until) if !self.prompt || NOW >= *until || released_unseen(world, contender) => {
                 actions.push(Action::Wake(index));
             }
-            Wire::Sent(_) => actions.push(Action::Serve(index)),
-            Wire::Answered(_) => actions.push(Action::Receive(index)),
-            Wire::Ended(_) | Wire::Crashed if self.restarts => actions.push(Action::Restart(index)),
-            Wire::Asleep(_) | Wire::Ended(_) | Wire::Crashed => {}
+            Connection::Sent(_) => actions.push(Action::Serve(index)),
+            Connection::Responded(_) => actions.push(Action::Receive(index)),
+            Connection::Ended(_) | Connection::Crashed if self.restarts => actions.push(Action::Restart(index)),
+            Connection::Asleep(_) | Connection::Ended(_) | Connection::Crashed => {}
         }
     }
 
-    fn misfortunes(&self, index: usize, contender: &Contender, actions: &mut Vec<Action>) {
-        if contender.stray.is_some() {
-            actions.push(Action::ServeStray(index));
+    fn fault_actions(&self, index: usize, contender: &Contender, actions: &mut Vec<Action>) {
+        if contender.abandoned_write.is_some() {
+            actions.push(Action::ServeAbandoned(index));
         }
-        if self.losses && matches!(contender.wire, Wire::Sent(_) | Wire::Answered(_)) {
-            actions.push(Action::GiveUpCall(index));
+        if self.losses && matches!(contender.connection, Connection::Sent(_) | Connection::Responded(_)) {
+            actions.push(Action::AbandonCall(index));
         }
-        let runs = !matches!(contender.wire, Wire::Ended(_) | Wire::Crashed);
+        let runs = !matches!(contender.connection, Connection::Ended(_) | Connection::Crashed);
         if self.stops && runs && contender.machine.stage == Stage::Running {
             actions.push(Action::Stop(index));
         }
@@ -169,28 +169,28 @@ impl Setup {
         }
     }
 
-    pub(super) fn happen(&self, world: &mut World, action: Action) {
+    pub(super) fn apply_action(&self, world: &mut World, action: Action) {
         match action {
             Action::TimePasses => self.time_passes(world),
             Action::Wake(index) => self.step(world, index, Input::Tick),
             Action::Serve(index) => {
-                if let Wire::Sent(call) = world.contenders[index].wire.clone() {
-                    world.contenders[index].wire = Wire::Answered(self.serve(world, &call));
+                if let Connection::Sent(call) = world.contenders[index].connection.clone() {
+                    world.contenders[index].connection = Connection::Responded(self.serve(world, &call));
                 }
             }
             Action::Receive(index) => {
-                if let Wire::Answered(input) = world.contenders[index].wire.clone() {
+                if let Connection::Responded(input) = world.contenders[index].connection.clone() {
                     self.step(world, index, input);
                 }
             }
-            Action::GiveUpCall(index) => {
+            Action::AbandonCall(index) => {
                 let call = abandon(&mut world.contenders[index]);
                 let trusted = Input::Wrote(Version { uid: String::new(), resource: "lost".to_owned() });
                 let lost_write = self.mutation == Mutation::TrustLostWrites && call;
                 self.step(world, index, if lost_write { trusted } else { Input::Failed });
             }
-            Action::ServeStray(index) => {
-                if let Some(call) = world.contenders[index].stray.take() {
+            Action::ServeAbandoned(index) => {
+                if let Some(call) = world.contenders[index].abandoned_write.take() {
                     self.serve(world, &call);
                 }
             }
@@ -202,12 +202,12 @@ impl Setup {
             Action::Crash(index) => {
                 world.vacant = 0;
                 abandon(&mut world.contenders[index]);
-                self.bury(world, index, Wire::Crashed);
+                self.end_process(world, index, Connection::Crashed);
             }
-            Action::Restart(index) => self.bury(world, index, Wire::Asleep(NOW)),
+            Action::Restart(index) => self.end_process(world, index, Connection::Asleep(NOW)),
             Action::Delete => world.lease = None,
         }
-        forget(self, world);
+        canonicalize(self, world);
     }
 
     /// Passes `input` to a contender and starts the resulting effect.
@@ -218,11 +218,11 @@ impl Setup {
         if self.mutation == Mutation::CountFromEnd && wrote && machine.stage == Stage::Running {
             machine.leader_until = Some(NOW.plus_ms(machine.timing.deadline_ms()));
         }
-        world.contenders[index].wire = match effect {
-            Effect::Sleep { ms } => Wire::Asleep(NOW.plus_ms(ms)),
-            Effect::Stop(outcome) => Wire::Ended(outcome),
-            Effect::Get if !self.prompt => Wire::Answered(self.serve(world, &Effect::Get)),
-            call => Wire::Sent(call),
+        world.contenders[index].connection = match effect {
+            Effect::Sleep { ms } => Connection::Asleep(NOW.plus_ms(ms)),
+            Effect::Stop(outcome) => Connection::Ended(outcome),
+            Effect::Get if !self.prompt => Connection::Responded(self.serve(world, &Effect::Get)),
+            call => Connection::Sent(call),
         };
     }
 
@@ -257,10 +257,10 @@ impl Setup {
     }
 
     /// Ends a process. Its writes in flight may still arrive, under an identity that no process has.
-    fn bury(&self, world: &mut World, index: usize, wire: Wire) {
-        let new = self.newcomer(index);
-        let old = std::mem::replace(&mut world.contenders[index], Contender { wire, ..new });
-        world.contenders[index].stray = old.stray;
+    fn end_process(&self, world: &mut World, index: usize, connection: Connection) {
+        let new = self.new_contender(index);
+        let old = std::mem::replace(&mut world.contenders[index], Contender { connection, ..new });
+        world.contenders[index].abandoned_write = old.abandoned_write;
         if self.mutation == Mutation::SameIdentity {
             return;
         }
@@ -283,8 +283,8 @@ fn released_unseen(world: &World, contender: &Contender) -> bool {
 /// Abandons the request in flight, and returns whether it was a write. A write that was not served yet may still arrive
 /// later.
 fn abandon(contender: &mut Contender) -> bool {
-    if let Wire::Sent(call @ (Effect::Create(_) | Effect::Replace { .. })) = &contender.wire {
-        contender.stray = Some(call.clone());
+    if let Connection::Sent(call @ (Effect::Create(_) | Effect::Replace { .. })) = &contender.connection {
+        contender.abandoned_write = Some(call.clone());
     }
     matches!(contender.machine.call, Call::Write { .. })
 }
@@ -302,7 +302,7 @@ impl Contender {
         if let Stage::Releasing(until) = &mut machine.stage {
             times.push(until);
         }
-        if let Wire::Asleep(until) = &mut self.wire {
+        if let Connection::Asleep(until) = &mut self.connection {
             times.push(until);
         }
         times

@@ -6,13 +6,13 @@ use baton_core::{
     rules::{Rule, holds},
 };
 
-use super::mind::Note;
+use super::cache::RecordSummary;
 
 /// The cluster's state in the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Api {
     /// Records, indexed by epoch.
-    pub records: [Option<Note>; 3],
+    pub records: [Option<RecordSummary>; 3],
     /// `status.epoch`. A record's name contains its epoch, so there is at most one record per epoch.
     pub epoch: u8,
     pub routed: Option<u8>,
@@ -20,7 +20,7 @@ pub(super) struct Api {
 
 /// Result of an attempt to acquire an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Won {
+pub(super) enum EpochResult {
     Now,
     /// Already acquired by the same record.
     Already,
@@ -32,58 +32,60 @@ impl Api {
         Self { records: [None; 3], epoch: 0, routed: Some(0) }
     }
 
-    pub(super) fn record(&self, epoch: u8) -> Option<Note> {
+    pub(super) fn record(&self, epoch: u8) -> Option<RecordSummary> {
         self.records[usize::from(epoch)]
     }
 
     /// Returns the latest record.
-    pub(super) fn newest(&self) -> Option<Note> {
+    pub(super) fn newest(&self) -> Option<RecordSummary> {
         self.records.iter().rev().flatten().next().copied()
     }
 
     /// Returns the latest unfinished record.
-    pub(super) fn unfinished(&self) -> Option<Note> {
-        self.records.iter().rev().flatten().find(|note| !note.phase.finished()).copied()
+    pub(super) fn unfinished(&self) -> Option<RecordSummary> {
+        self.records.iter().rev().flatten().find(|summary| !summary.phase.finished()).copied()
     }
 
     /// Returns the primary according to the latest record.
     pub(super) fn primary(&self) -> u8 {
         let newest = self.newest();
-        newest.map_or(0, |note| note.new_primary.filter(|_| note.phase.promoted()).unwrap_or(note.old_primary))
+        newest.map_or(0, |summary| {
+            summary.new_primary.filter(|_| summary.phase.promoted()).unwrap_or(summary.old_primary)
+        })
     }
 
     /// Creates a record, unless its recovery has already started or belongs to another executor. Returns whether this
     /// executor owns it.
-    pub(super) fn create(&mut self, note: Note) -> bool {
-        let found = self.record(note.epoch);
-        let free = found.is_none_or(|found| found.phase == Phase::Pending && found.executor == note.executor);
-        if free && self.epoch <= note.epoch {
-            self.records[usize::from(note.epoch)] = Some(note);
+    pub(super) fn create(&mut self, summary: RecordSummary) -> bool {
+        let found = self.record(summary.epoch);
+        let free = found.is_none_or(|found| found.phase == Phase::Pending && found.executor == summary.executor);
+        if free && self.epoch <= summary.epoch {
+            self.records[usize::from(summary.epoch)] = Some(summary);
         }
-        free && self.epoch <= note.epoch
+        free && self.epoch <= summary.epoch
     }
 
     /// Updates a record if this executor owns it. Returns whether it was updated.
-    pub(super) fn save(&mut self, note: Note) -> bool {
-        let own = self.record(note.epoch).is_some_and(|found| found.executor == note.executor);
+    pub(super) fn save(&mut self, summary: RecordSummary) -> bool {
+        let own = self.record(summary.epoch).is_some_and(|found| found.executor == summary.executor);
         if own {
-            self.records[usize::from(note.epoch)] = Some(note);
+            self.records[usize::from(summary.epoch)] = Some(summary);
         }
         own
     }
 
-    pub(super) fn win(&mut self, epoch: u8) -> Won {
+    pub(super) fn acquire_epoch(&mut self, epoch: u8) -> EpochResult {
         if !holds(Rule::EpochSwap) {
             self.epoch = epoch;
-            return Won::Now;
+            return EpochResult::Now;
         }
         match self.epoch.cmp(&epoch) {
             std::cmp::Ordering::Less => {
                 self.epoch = epoch;
-                Won::Now
+                EpochResult::Now
             }
-            std::cmp::Ordering::Equal => Won::Already,
-            std::cmp::Ordering::Greater => Won::Lost,
+            std::cmp::Ordering::Equal => EpochResult::Already,
+            std::cmp::Ordering::Greater => EpochResult::Lost,
         }
     }
 }

@@ -3,7 +3,7 @@
 use baton_core::rules::{Rule, switch_off};
 use stateright::{Checker, HasDiscoveries};
 
-use super::{NOTHING, Setup, TURN, cut, dead, missed::MISSED, search, world::Limits};
+use super::{NOTHING, SEARCH_LOCK, Setup, cut, dead, missed::MISSED, search, world::Limits};
 
 /// Returns a model in which disabling `rule` breaks an invariant.
 fn world(rule: Rule) -> Setup {
@@ -22,16 +22,16 @@ fn world(rule: Rule) -> Setup {
 
 #[test]
 fn disabling_a_rule_produces_a_counterexample() {
-    let _turn = TURN.lock();
+    let _lock = SEARCH_LOCK.lock();
     let mut unnoticed = Vec::new();
-    for (rule, broken) in MISSED {
+    for (rule, violation) in MISSED {
         switch_off(Some(*rule));
-        let checker = search(rule.name(), world(*rule), HasDiscoveries::AnyOf([*broken].into()));
+        let checker = search(rule.name(), world(*rule), HasDiscoveries::AnyOf([*violation].into()));
         // The checker rebuilds the path by replaying its steps, so the rule must still be disabled here.
-        let path = checker.discovery(broken);
+        let path = checker.discovery(violation);
         switch_off(None);
         match path {
-            Some(path) => println!("  {broken}, after {} steps", path.into_actions().len()),
+            Some(path) => println!("  {violation}, after {} steps", path.into_actions().len()),
             None => unnoticed.push(rule.name()),
         }
     }

@@ -5,51 +5,51 @@ use baton_core::recovery::Phase;
 use stateright::Property;
 
 use super::{
-    mind::Note,
+    cache::RecordSummary,
     missed::{
         CLAIMS_END, EPOCH_FIRST, EPOCHS_GROW, FENCED, INTENT_FIRST, LATE_IS_HARMLESS, NOTHING_LOST, ONE_ACKNOWLEDGES,
         RELAY_LOGS_KEPT, RESTORED, ROUTED_IS_OPEN,
     },
-    servers::{Broken, SERVERS, Server},
+    servers::{SERVERS, Server, Violation},
     world::{End, Setup, World},
 };
 
 const PROMOTED: &str = "a server is promoted";
 const TAKEN_OVER: &str = "a recovery that another process began is ended";
-const WOKEN: &str = "a late word of an earlier leader arrives beside the next one, which succeeds";
-const GIVEN_UP: &str = "a recovery is given up";
+const LATE_REQUEST: &str = "a late word of an earlier leader arrives beside the next one, which succeeds";
+const ABORTED: &str = "a recovery is given up";
 
 /// Returns all properties to check for a model.
 pub(super) fn all(setup: &Setup) -> Vec<Property<Setup>> {
     let mut list = vec![
         Property::always(NOTHING_LOST, |_, world: &World| world.loses_nothing()),
-        Property::always(ONE_ACKNOWLEDGES, |_, world: &World| world.acknowledging() <= 1),
+        Property::always(ONE_ACKNOWLEDGES, |_, world: &World| world.confirming() <= 1),
         Property::always(FENCED, |setup: &Setup, world: &World| world.fenced(setup)),
         Property::always(RESTORED, |setup: &Setup, world: &World| world.restored(setup)),
         Property::sometimes(PROMOTED, |_, world: &World| world.succeeded()),
     ];
     let mut never = |name, holds: fn(&Setup, &World) -> bool| list.push(Property::always(name, holds));
-    never(RELAY_LOGS_KEPT, |_, world| world.fleet.broken != Some(Broken::RelayLost));
-    never(LATE_IS_HARMLESS, |_, world| world.fleet.broken != Some(Broken::LateUnfence));
-    never(CLAIMS_END, |_, world| world.fleet.broken != Some(Broken::Outdone));
-    never(EPOCH_FIRST, |_, world| world.fleet.broken != Some(Broken::NoEpoch));
-    never(EPOCHS_GROW, |_, world| world.fleet.broken != Some(Broken::EpochAgain));
-    never(ROUTED_IS_OPEN, |_, world| world.fleet.broken != Some(Broken::RoutedUnopened));
-    never(INTENT_FIRST, |_, world| world.fleet.broken != Some(Broken::NoRecord));
+    never(RELAY_LOGS_KEPT, |_, world| world.fleet.violation != Some(Violation::RelayLost));
+    never(LATE_IS_HARMLESS, |_, world| world.fleet.violation != Some(Violation::LateUnfence));
+    never(CLAIMS_END, |_, world| world.fleet.violation != Some(Violation::Superseded));
+    never(EPOCH_FIRST, |_, world| world.fleet.violation != Some(Violation::NoEpoch));
+    never(EPOCHS_GROW, |_, world| world.fleet.violation != Some(Violation::EpochAgain));
+    never(ROUTED_IS_OPEN, |_, world| world.fleet.violation != Some(Violation::RoutedUnopened));
+    never(INTENT_FIRST, |_, world| world.fleet.violation != Some(Violation::NoRecord));
     let limits = &setup.limits;
     if limits.crashes + limits.freezes + limits.stops > 0 {
         list.push(Property::sometimes(TAKEN_OVER, |_, world: &World| {
-            let began = |record: &Note| record.executor > 0 && world.ended.is_some();
+            let began = |record: &RecordSummary| record.executor > 0 && world.ended.is_some();
             world.succeeded() && world.api.newest().as_ref().is_some_and(began)
         }));
     }
     if limits.freezes > 0 {
-        list.push(Property::sometimes(WOKEN, |_, world: &World| {
+        list.push(Property::sometimes(LATE_REQUEST, |_, world: &World| {
             world.late && world.ended == Some(End::Frozen) && world.succeeded()
         }));
     }
     if setup.cut && limits.returns > 0 {
-        list.push(Property::sometimes(GIVEN_UP, |_, world: &World| {
+        list.push(Property::sometimes(ABORTED, |_, world: &World| {
             world.api.newest().is_some_and(|record| record.phase == Phase::Failed)
         }));
     }
@@ -64,38 +64,39 @@ impl World {
     /// Checks that the promoted server, and any new primary that clients are routed to, has every confirmed commit.
     fn loses_nothing(&self) -> bool {
         let made = self.api.newest().filter(|record| record.phase.promoted()).and_then(|record| record.new_primary);
-        let routed = self.api.routed.filter(|routed| *routed != 0 && self.fleet.at(*routed).opened);
-        made.into_iter().chain(routed).all(|primary| self.fleet.acknowledged & !self.fleet.at(primary).executed == 0)
+        let routed = self.api.routed.filter(|routed| *routed != 0 && self.fleet.at(*routed).was_writable);
+        made.into_iter().chain(routed).all(|primary| self.fleet.confirmed & !self.fleet.at(primary).executed == 0)
     }
 
-    pub(super) fn acknowledging(&self) -> usize {
-        (0..SERVERS).filter(|server| self.fleet.can_acknowledge(*server)).count()
+    pub(super) fn confirming(&self) -> usize {
+        (0..SERVERS).filter(|server| self.fleet.can_confirm(*server)).count()
     }
 
     /// Checks that the old primary can confirm no commit while another server is being promoted.
     fn fenced(&self, setup: &Setup) -> bool {
         let machine = self.leader.as_ref().and_then(|leader| leader.machine);
-        let promoting = machine.map(|machine| setup.mind.note(machine)).filter(|note| note.phase == Phase::Promoting);
-        promoting.is_none_or(|note| !self.fleet.can_acknowledge(note.old_primary))
+        let promoting =
+            machine.map(|machine| setup.cache.summary(machine)).filter(|summary| summary.phase == Phase::Promoting);
+        promoting.is_none_or(|summary| !self.fleet.can_confirm(summary.old_primary))
     }
 
     /// Checks that no recovery is running and no delayed request is in flight.
-    fn rests(&self) -> bool {
-        self.strays.is_empty() && self.leader.as_ref().is_some_and(|leader| leader.machine.is_none())
+    fn is_idle(&self) -> bool {
+        self.abandoned.is_empty() && self.leader.as_ref().is_some_and(|leader| leader.machine.is_none())
     }
 
     fn restored(&self, setup: &Setup) -> bool {
-        let gave_up = |phase| matches!(phase, Phase::Failed | Phase::Refused);
+        let aborted = |phase| matches!(phase, Phase::Failed | Phase::Refused);
         // Skip states in which a previous leader's request arrived late. Its first statement may stop threads, which
         // housekeeping restarts later.
-        let rests = self.rests() && !self.late;
-        let Some(record) = self.api.newest().filter(|record| gave_up(record.phase) && rests) else { return true };
+        let is_idle = self.is_idle() && !self.late;
+        let Some(record) = self.api.newest().filter(|record| aborted(record.phase) && is_idle) else { return true };
         let stopped = |it: &&Server| it.up && !it.cut && !it.booted && it.source.is_some();
         // A message about receivers that may still be stopped is acceptable only in a model with faults that could
         // explain it.
         let limits = &setup.limits;
         let excused = limits.losses + limits.deaths + limits.cuts + limits.crashes + limits.freezes + limits.stops > 0
-            && setup.mind.message(record.record).contains("may still be stopped");
+            && setup.cache.message(record.record).contains("may still be stopped");
         excused || self.fleet.servers.iter().filter(stopped).all(|it| it.receiver)
     }
 

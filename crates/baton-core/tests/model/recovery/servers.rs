@@ -47,25 +47,25 @@ pub(super) struct Server {
     pub offline: bool,
     pub source_side: bool,
     /// The replica side of semi-sync is enabled.
-    pub acker: bool,
+    pub replica_side: bool,
     pub claim: Option<Claim>,
     /// An earlier promotion lock that survived a later one. Set only when `Rule::ClaimEnds` is disabled.
-    pub outlasted: Option<Claim>,
+    pub surviving_claim: Option<Claim>,
     /// Highest epoch and latest process that ever took the promotion lock.
     pub claimed: (u8, u8),
     /// The server has restarted, and does not start replication by itself.
     pub booted: bool,
     /// The server was made writable at some point.
-    pub opened: bool,
+    pub was_writable: bool,
 }
 
 /// A safety violation caused by a transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Broken {
+pub(super) enum Violation {
     /// A process that was no longer the leader made a server writable.
     LateUnfence,
     /// A server was made writable by a lower epoch, or an earlier process, than one that had taken its promotion lock.
-    Outdone,
+    Superseded,
     /// A server was made writable before its epoch row was written.
     NoEpoch,
     /// A relay log with confirmed commits was discarded.
@@ -82,10 +82,10 @@ pub(super) enum Broken {
 pub(super) struct Fleet {
     pub servers: [Server; 3],
     /// Commits that were confirmed to clients.
-    pub acknowledged: Set,
+    pub confirmed: Set,
     /// Epoch rows, indexed by epoch.
     pub epochs: [Set; 3],
-    pub broken: Option<Broken>,
+    pub violation: Option<Violation>,
 }
 
 impl Fleet {
@@ -106,12 +106,12 @@ impl Fleet {
             super_read_only: false,
             offline: false,
             source_side: true,
-            acker: false,
+            replica_side: false,
             claim: None,
-            outlasted: None,
+            surviving_claim: None,
             claimed: (0, 0),
             booted: false,
-            opened: true,
+            was_writable: true,
         };
         let replica = Server {
             received: first,
@@ -121,11 +121,11 @@ impl Fleet {
             read_only: true,
             super_read_only: true,
             source_side: false,
-            acker: true,
-            opened: false,
+            replica_side: true,
+            was_writable: false,
             ..primary
         };
-        Self { servers: [primary, replica, replica], acknowledged: first, epochs: [0; 3], broken: None }
+        Self { servers: [primary, replica, replica], confirmed: first, epochs: [0; 3], violation: None }
     }
 
     pub(super) fn at(&self, server: u8) -> &Server {
@@ -136,25 +136,25 @@ impl Fleet {
         &mut self.servers[usize::from(server)]
     }
 
-    pub(super) fn breaks(&mut self, broken: Broken) {
-        self.broken.get_or_insert(broken);
+    pub(super) fn record_violation(&mut self, violation: Violation) {
+        self.violation.get_or_insert(violation);
     }
 
     /// Counts the semi-sync replicas connected to a server.
     pub(super) fn attached(&self, server: u8) -> u8 {
-        let attached = |it: &&Server| it.up && it.acker && it.receiver && it.source == Some(server);
+        let attached = |it: &&Server| it.up && it.replica_side && it.receiver && it.source == Some(server);
         u8::try_from(self.servers.iter().filter(attached).count()).unwrap()
     }
 
     /// Checks whether clients can write to a server.
-    pub(super) fn open(&self, server: u8) -> bool {
+    pub(super) fn writable(&self, server: u8) -> bool {
         let it = self.at(server);
         it.up && !it.read_only && !it.super_read_only && !it.offline
     }
 
     /// Checks whether a commit started now could be confirmed.
-    pub(super) fn can_acknowledge(&self, server: u8) -> bool {
-        self.open(server) && (!self.at(server).source_side || self.attached(server) > 0)
+    pub(super) fn can_confirm(&self, server: u8) -> bool {
+        self.writable(server) && (!self.at(server).source_side || self.attached(server) > 0)
     }
 
     /// Checks whether a server's applier would block waiting for semi-sync ACKs (M10).
@@ -178,7 +178,7 @@ impl Fleet {
     /// Checks whether a server is writable and has room in the model for another client transaction.
     pub(super) fn may_write(&self, server: u8) -> bool {
         let it = self.at(server);
-        self.open(server) && ((it.executed | it.waiting) & own(server)).count_ones() < u32::from(PER_SERVER) - 2
+        self.writable(server) && ((it.executed | it.waiting) & own(server)).count_ones() < u32::from(PER_SERVER) - 2
     }
 
     pub(super) fn write(&mut self, server: u8) {
@@ -198,7 +198,7 @@ impl Fleet {
     /// Commits the transactions that no longer have to wait, and confirms them to their clients.
     pub(super) fn release(&mut self, server: u8) {
         let set = self.releasable(server);
-        self.acknowledged |= set & !self.all_epochs();
+        self.confirmed |= set & !self.all_epochs();
         let it = self.at_mut(server);
         it.executed |= set;
         it.waiting &= !set;
@@ -206,7 +206,7 @@ impl Fleet {
     }
 
     /// Returns a replica's source, the transactions that it would receive now, and those that it would acknowledge.
-    fn coming(&self, replica: u8) -> Option<(u8, Set, Set)> {
+    fn next_delivery(&self, replica: u8) -> Option<(u8, Set, Set)> {
         let it = self.at(replica);
         let source = it.source.filter(|_| it.up && it.receiver)?;
         let from = self.at(source);
@@ -214,16 +214,16 @@ impl Fleet {
             return None;
         }
         let new = (from.executed | from.waiting) & !(it.received | it.executed);
-        let acks = if it.acker { from.waiting & !from.acks } else { 0 };
+        let acks = if it.replica_side { from.waiting & !from.acks } else { 0 };
         (new != 0 || acks != 0).then_some((source, new, acks))
     }
 
     pub(super) fn may_receive(&self, replica: u8) -> bool {
-        self.coming(replica).is_some()
+        self.next_delivery(replica).is_some()
     }
 
     pub(super) fn receive(&mut self, replica: u8) {
-        if let Some((source, new, acks)) = self.coming(replica) {
+        if let Some((source, new, acks)) = self.next_delivery(replica) {
             self.at_mut(replica).received |= new;
             self.at_mut(source).acks |= acks;
         }
@@ -246,7 +246,7 @@ impl Fleet {
         let it = self.at_mut(server);
         it.executed |= it.waiting;
         (it.waiting, it.acks) = (0, 0);
-        (it.up, it.claim, it.outlasted) = (false, None, None);
+        (it.up, it.claim, it.surviving_claim) = (false, None, None);
         (it.receiver, it.applier) = (false, false);
     }
 

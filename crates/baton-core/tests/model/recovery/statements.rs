@@ -3,11 +3,11 @@
 
 use baton_core::rules::{Rule, holds};
 
-use super::servers::{Broken, Claim, Fleet, own};
+use super::servers::{Claim, Fleet, Violation, own};
 
 /// The model's form of [`baton_core::step::Action`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Say {
+pub(super) enum ModelAction {
     Look,
     StopReceiver,
     StartReceiver,
@@ -23,16 +23,16 @@ pub(super) enum Say {
     Repoint(u8, Option<bool>),
 }
 
-impl Say {
+impl ModelAction {
     /// Checks whether the server itself rejects the action if it arrives too late.
-    pub(super) fn decided_there(self) -> bool {
+    pub(super) fn validated_by_server(self) -> bool {
         matches!(self, Self::Claim(_) | Self::WriteEpoch(_) | Self::Unfence)
     }
 }
 
 /// Result of one statement of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum StatementResult {
     /// The statement succeeded, and another follows.
     More,
     /// The last statement succeeded.
@@ -52,111 +52,118 @@ impl Fleet {
         (1..3).filter(written).max().unwrap_or(0)
     }
 
-    /// Executes statement `part` of an action on a reachable server. `leads` is whether the sender `who` is still the
+    /// Executes statement `part` of an action on a reachable server. `leads` is whether the sender `executor` is still the
     /// leader.
-    pub(super) fn say(&mut self, server: u8, say: Say, part: u8, who: u8, leads: bool) -> Part {
-        match say {
-            Say::Claim(epoch) => return self.claim(server, epoch, who, leads),
-            Say::WriteEpoch(epoch) => return self.write_epoch(server, epoch, part, who),
-            Say::Unfence => return self.unfence(server, who, leads),
-            Say::Fence => return self.fence(server, part),
-            Say::Repoint(source, acks) => return self.repoint(server, source, acks, part),
+    pub(super) fn execute(
+        &mut self,
+        server: u8,
+        action: ModelAction,
+        part: u8,
+        executor: u8,
+        leads: bool,
+    ) -> StatementResult {
+        match action {
+            ModelAction::Claim(epoch) => return self.claim(server, epoch, executor, leads),
+            ModelAction::WriteEpoch(epoch) => return self.write_epoch(server, epoch, part, executor),
+            ModelAction::Unfence => return self.unfence(server, executor, leads),
+            ModelAction::Fence => return self.fence(server, part),
+            ModelAction::Repoint(source, acks) => return self.repoint(server, source, acks, part),
             _ => {}
         }
         let it = self.at_mut(server);
-        match say {
-            Say::StopReceiver => it.receiver = false,
-            Say::StartReceiver => it.receiver = it.source.is_some(),
-            Say::StartApplier => it.applier = it.source.is_some(),
-            Say::WaitApplied => self.apply(server),
-            Say::SourceSide(on) => {
+        match action {
+            ModelAction::StopReceiver => it.receiver = false,
+            ModelAction::StartReceiver => it.receiver = it.source.is_some(),
+            ModelAction::StartApplier => it.applier = it.source.is_some(),
+            ModelAction::WaitApplied => self.apply(server),
+            ModelAction::SourceSide(on) => {
                 it.source_side = on;
                 // Disabling semi-sync confirms the waiting commits to their clients (M2).
                 self.release(server);
             }
-            Say::SetReadOnly => (it.read_only, it.super_read_only, it.offline) = (true, true, false),
-            Say::ForgetSource if it.received & !it.executed != 0 => return Part::Precondition,
-            Say::ForgetSource => (it.source, it.receiver, it.applier, it.received) = (None, false, false, 0),
+            ModelAction::SetReadOnly => (it.read_only, it.super_read_only, it.offline) = (true, true, false),
+            ModelAction::ForgetSource if it.received & !it.executed != 0 => return StatementResult::Precondition,
+            ModelAction::ForgetSource => (it.source, it.receiver, it.applier, it.received) = (None, false, false, 0),
             _ => {}
         }
-        Part::Done
+        StatementResult::Done
     }
 
-    fn claim(&mut self, server: u8, epoch: u8, who: u8, leads: bool) -> Part {
+    fn claim(&mut self, server: u8, epoch: u8, executor: u8, leads: bool) -> StatementResult {
         let newest = self.newest_epoch(server);
         let it = self.at_mut(server);
         let higher = it.claim.is_some_and(|claim| claim.epoch > epoch) && holds(Rule::ClaimEnds);
         if newest > epoch || higher {
-            return Part::Precondition;
+            return StatementResult::Precondition;
         }
         // A late statement from a former leader takes the lock, but sets no valid deadline.
-        let before = it.claim.replace(Claim { epoch, by: who, valid: leads });
-        it.outlasted = before.filter(|claim| claim.by != who && !holds(Rule::ClaimEnds));
-        it.claimed = (it.claimed.0.max(epoch), it.claimed.1.max(who));
-        Part::Done
+        let before = it.claim.replace(Claim { epoch, by: executor, valid: leads });
+        it.surviving_claim = before.filter(|claim| claim.by != executor && !holds(Rule::ClaimEnds));
+        it.claimed = (it.claimed.0.max(epoch), it.claimed.1.max(executor));
+        StatementResult::Done
     }
 
-    fn holds_claim(&self, server: u8, who: u8) -> bool {
-        self.at(server).claim.is_some_and(|claim| claim.by == who)
+    fn holds_claim(&self, server: u8, executor: u8) -> bool {
+        self.at(server).claim.is_some_and(|claim| claim.by == executor)
     }
 
-    fn write_epoch(&mut self, server: u8, epoch: u8, part: u8, who: u8) -> Part {
+    fn write_epoch(&mut self, server: u8, epoch: u8, part: u8, executor: u8) -> StatementResult {
         let row = self.epochs[usize::from(epoch)] & own(server);
         if part == 3 {
             let it = self.at_mut(server);
             if row & it.executed == 0 {
-                return Part::Waits;
+                return StatementResult::Waits;
             }
             if it.received & !it.executed == 0 {
                 (it.source, it.received) = (None, 0);
             }
-            return Part::Done;
+            return StatementResult::Done;
         }
-        if !self.holds_claim(server, who) {
-            return Part::Precondition;
+        if !self.holds_claim(server, executor) {
+            return StatementResult::Precondition;
         }
         let newest = self.newest_epoch(server);
         let it = self.at_mut(server);
         match part {
             0 => (it.receiver, it.applier) = (false, false),
             1 => (it.read_only, it.super_read_only) = (true, false),
-            _ if newest > epoch => return Part::Precondition,
+            _ if newest > epoch => return StatementResult::Precondition,
             _ if row & (it.executed | it.waiting) != 0 => {}
-            _ if it.super_read_only => return Part::Denied,
+            _ if it.super_read_only => return StatementResult::Denied,
             _ => {
                 let row = self.commit(server);
                 self.epochs[usize::from(epoch)] |= row;
                 self.release(server);
             }
         }
-        Part::More
+        StatementResult::More
     }
 
-    fn unfence(&mut self, server: u8, who: u8, leads: bool) -> Part {
+    fn unfence(&mut self, server: u8, executor: u8, leads: bool) -> StatementResult {
         let it = *self.at(server);
-        let mut claims = it.claim.into_iter().chain(it.outlasted);
-        let claim = claims.find(|claim| claim.by == who);
+        let mut claims = it.claim.into_iter().chain(it.surviving_claim);
+        let claim = claims.find(|claim| claim.by == executor);
         let Some(claim) = claim.filter(|claim| claim.valid || !holds(Rule::ServerDeadline)) else {
-            return Part::Precondition;
+            return StatementResult::Precondition;
         };
         if !leads && !claim.valid {
-            self.breaks(Broken::LateUnfence);
+            self.record_violation(Violation::LateUnfence);
         }
         if claim.epoch < it.claimed.0 || claim.by < it.claimed.1 {
-            self.breaks(Broken::Outdone);
+            self.record_violation(Violation::Superseded);
         }
         if self.newest_epoch(server) != claim.epoch {
-            self.breaks(Broken::NoEpoch);
+            self.record_violation(Violation::NoEpoch);
         }
         let it = self.at_mut(server);
         (it.read_only, it.super_read_only, it.offline) = (false, false, false);
-        (it.claim, it.outlasted, it.opened) = (None, None, true);
-        Part::Done
+        (it.claim, it.surviving_claim, it.was_writable) = (None, None, true);
+        StatementResult::Done
     }
 
     /// Executes one statement of a fence. `offline_mode` disconnects the waiting clients without a response (M3), so
     /// disabling semi-sync afterward confirms nothing.
-    fn fence(&mut self, server: u8, part: u8) -> Part {
+    fn fence(&mut self, server: u8, part: u8) -> StatementResult {
         let offline_first = holds(Rule::FenceOrder);
         match (part, offline_first) {
             (0, true) | (1, false) => {
@@ -171,34 +178,34 @@ impl Fleet {
             _ => {
                 let it = self.at_mut(server);
                 (it.read_only, it.super_read_only) = (true, true);
-                return Part::Done;
+                return StatementResult::Done;
             }
         }
-        Part::More
+        StatementResult::More
     }
 
     /// Executes one statement of a repoint. The relay log is kept if the applier is running. Otherwise it must already
     /// be applied.
-    fn repoint(&mut self, server: u8, source: u8, acks: Option<bool>, part: u8) -> Part {
+    fn repoint(&mut self, server: u8, source: u8, acks: Option<bool>, part: u8) -> StatementResult {
         let it = self.at(server);
         let unapplied = it.received & !it.executed;
         if part == 0 {
             if !it.applier && unapplied != 0 && holds(Rule::DrainBeforeRepoint) {
-                return Part::Precondition;
+                return StatementResult::Precondition;
             }
             self.at_mut(server).receiver = false;
-            return Part::More;
+            return StatementResult::More;
         }
         if it.receiver {
-            return Part::Denied;
+            return StatementResult::Denied;
         }
-        if !it.applier && unapplied & self.acknowledged != 0 {
-            self.breaks(Broken::RelayLost);
+        if !it.applier && unapplied & self.confirmed != 0 {
+            self.record_violation(Violation::RelayLost);
         }
         let it = self.at_mut(server);
         it.received = if it.applier { it.received } else { 0 };
-        it.acker = acks.unwrap_or(it.acker);
+        it.replica_side = acks.unwrap_or(it.replica_side);
         (it.source, it.receiver, it.applier) = (Some(source), true, true);
-        Part::Done
+        StatementResult::Done
     }
 }

@@ -5,11 +5,11 @@
 //! Every clock shows a constant time. Time passes by moving the machine's timestamps into the past.
 
 use super::{
-    api::{Api, Won},
-    mind::{Mind, Note},
-    servers::{Broken, Claim, Fleet, SERVERS},
-    statements::{Part, Say},
-    words::{Told, View},
+    api::{Api, EpochResult},
+    cache::{MachineCache, RecordSummary},
+    convert::{ModelEvent, ModelProbe},
+    servers::{Claim, Fleet, SERVERS, Violation},
+    statements::{ModelAction, StatementResult},
 };
 
 /// A time step longer than the machine's retry delay and its grace period for slow replicas, in milliseconds.
@@ -36,25 +36,25 @@ pub(super) struct Limits {
     pub returns: u8,
     pub writes: u8,
     /// A long time step (`LONG_MS`) passes.
-    pub longs: u8,
+    pub long_waits: u8,
 }
 
 /// Parameters of a model.
 pub(super) struct Setup {
-    pub mind: Mind,
+    pub cache: MachineCache,
     pub limits: Limits,
     /// Whether the primary may be dead initially. `cut` is whether it may be alive but unreachable for the operator.
     pub dead: bool,
     pub cut: bool,
     /// Maximum number of recoveries.
-    pub reigns: u8,
+    pub epochs_max: u8,
 }
 
 /// An action in flight on a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Act {
     pub server: u8,
-    pub say: Say,
+    pub action: ModelAction,
     pub part: u8,
 }
 
@@ -62,15 +62,15 @@ pub(super) struct Act {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Call {
     /// Creates the record if the flag is false. The second request, with the flag true, acquires the epoch.
-    Begin(Note, bool),
-    Save(Note),
+    Begin(RecordSummary, bool),
+    Save(RecordSummary),
     Route(Option<u8>),
 }
 
 /// The current leader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    pub who: u8,
+    pub executor: u8,
     /// Number of the machine of the running recovery.
     pub machine: Option<u32>,
     pub acts: Vec<Act>,
@@ -85,12 +85,12 @@ pub(super) enum End {
     Frozen,
     Stopped,
     /// The process is still running, but the request timed out.
-    GaveUp,
+    TimedOut,
 }
 
 /// An abandoned request that may still be applied.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Stray {
+pub(super) enum Abandoned {
     Act(u8, End, Act),
     Call(u8, End, Call),
 }
@@ -102,11 +102,11 @@ pub(super) struct World {
     pub leader: Option<Leader>,
     /// How the most recent former leader ended.
     pub ended: Option<End>,
-    pub strays: Vec<Stray>,
+    pub abandoned: Vec<Abandoned>,
     /// Number of processes started so far.
     pub started: u8,
     /// Probes from before the latest failure.
-    pub known: [View; 3],
+    pub known: [ModelProbe; 3],
     pub left: Limits,
     /// Whether a former leader's request arrived while a later leader was running.
     pub late: bool,
@@ -122,9 +122,9 @@ pub(super) enum Action {
     Lose(usize),
     /// An API call gets no response. The flag is whether it was applied.
     LoseCall(usize, bool),
-    Stray(usize),
+    Abandoned(usize),
     Wait(u64),
-    Look(u8),
+    Probe(u8),
     /// The leader starts or resumes a recovery.
     Decide,
     TakeOver,
@@ -150,13 +150,13 @@ impl Action {
 impl Setup {
     pub(super) fn begin(&self) -> Vec<World> {
         let fleet = Fleet::new();
-        let known = [0, 1, 2].map(|server| View::of(&fleet, server));
+        let known = [0, 1, 2].map(|server| ModelProbe::of(&fleet, server));
         let world = World {
             fleet,
             api: Api::new(),
             leader: Some(Leader::new(0)),
             ended: None,
-            strays: Vec::new(),
+            abandoned: Vec::new(),
             started: 1,
             known,
             left: self.limits,
@@ -172,22 +172,24 @@ impl Setup {
     pub(super) fn due(&self, world: &World) -> bool {
         let primary = world.fleet.at(world.api.primary());
         let lost = !primary.up || primary.cut;
-        world.api.unfinished().is_some() || lost && self.next_epoch(world) <= self.reigns
+        world.api.unfinished().is_some() || lost && self.next_epoch(world) <= self.epochs_max
     }
 
     pub(super) fn next_epoch(&self, world: &World) -> u8 {
-        world.api.newest().map_or(0, |note| note.epoch).max(world.api.epoch) + 1
+        world.api.newest().map_or(0, |summary| summary.epoch).max(world.api.epoch) + 1
     }
 
-    pub(super) fn can_happen(&self, world: &World) -> Vec<Action> {
+    pub(super) fn enabled_actions(&self, world: &World) -> Vec<Action> {
         let mut actions = Vec::new();
         match &world.leader {
             Some(leader) => self.executor_actions(world, leader, &mut actions),
             None if self.due(world) => actions.push(Action::TakeOver),
             None => {}
         }
-        actions.extend((0..world.strays.len()).map(Action::Stray));
-        if world.ended == Some(End::Stopped) && world.fleet.servers.iter().any(|it| world.outlived(it.claim)) {
+        actions.extend((0..world.abandoned.len()).map(Action::Abandoned));
+        if world.ended == Some(End::Stopped)
+            && world.fleet.servers.iter().any(|it| world.lock_outlives_leader(it.claim))
+        {
             actions.push(Action::Deadlines);
         }
         for server in 0..SERVERS {
@@ -211,17 +213,17 @@ impl Setup {
             actions
                 .extend((0..leader.calls.len()).flat_map(|index| [true, false].map(|it| Action::LoseCall(index, it))));
         }
-        let changes = |told| self.mind.tell(machine, told) != (machine, Vec::new());
-        if changes(Told::Passed(SHORT_MS)) {
+        let changes = |event| self.cache.step(machine, event) != (machine, Vec::new());
+        if changes(ModelEvent::Passed(SHORT_MS)) {
             actions.push(Action::Wait(SHORT_MS));
         }
-        if left.longs > 0 && leader.acts.is_empty() && changes(Told::Passed(LONG_MS)) {
+        if left.long_waits > 0 && leader.acts.is_empty() && changes(ModelEvent::Passed(LONG_MS)) {
             actions.push(Action::Wait(LONG_MS));
         }
         for server in 0..SERVERS {
             let it = world.fleet.at(server);
-            if it.up && !it.cut && changes(Told::Looked(View::of(&world.fleet, server))) {
-                actions.push(Action::Look(server));
+            if it.up && !it.cut && changes(ModelEvent::Probed(ModelProbe::of(&world.fleet, server))) {
+                actions.push(Action::Probe(server));
             }
         }
         let ends = [(left.crashes, End::Crashed), (left.freezes, End::Frozen), (left.stops, End::Stopped)];
@@ -249,8 +251,8 @@ impl Setup {
 }
 
 impl Leader {
-    pub(super) fn new(who: u8) -> Self {
-        Self { who, machine: None, acts: Vec::new(), calls: Vec::new(), save_again: false }
+    pub(super) fn new(executor: u8) -> Self {
+        Self { executor, machine: None, acts: Vec::new(), calls: Vec::new(), save_again: false }
     }
 
     pub(super) fn saves(&self) -> bool {
@@ -259,42 +261,42 @@ impl Leader {
 }
 
 impl World {
-    pub(super) fn say(&mut self, who: u8, Act { server, say, part }: Act) -> Part {
-        let leads = self.leader.as_ref().is_none_or(|leader| leader.who == who);
+    pub(super) fn execute(&mut self, executor: u8, Act { server, action, part }: Act) -> StatementResult {
+        let leads = self.leader.as_ref().is_none_or(|leader| leader.executor == executor);
         if self.api.newest().is_none() {
-            self.fleet.breaks(Broken::NoRecord);
+            self.fleet.record_violation(Violation::NoRecord);
         }
-        self.fleet.say(server, say, part, who, leads)
+        self.fleet.execute(server, action, part, executor, leads)
     }
 
     /// Updates the known state of every reachable server, before the next failure.
-    pub(super) fn look_around(&mut self) {
+    pub(super) fn probe_all(&mut self) {
         for server in 0..SERVERS {
             let it = self.fleet.at(server);
             if it.up && !it.cut {
-                self.known[usize::from(server)] = View::of(&self.fleet, server);
+                self.known[usize::from(server)] = ModelProbe::of(&self.fleet, server);
             }
         }
     }
 
-    pub(super) fn win(&mut self, epoch: u8) -> Won {
+    pub(super) fn acquire_epoch(&mut self, epoch: u8) -> EpochResult {
         let before = self.api.epoch;
-        let won = self.api.win(epoch);
-        if won == Won::Now && before >= epoch {
-            self.fleet.breaks(Broken::EpochAgain);
+        let acquired = self.api.acquire_epoch(epoch);
+        if acquired == EpochResult::Now && before >= epoch {
+            self.fleet.record_violation(Violation::EpochAgain);
         }
-        won
+        acquired
     }
 
     /// Applies a request at the API server. Returns whether it succeeded.
     pub(super) fn serve(&mut self, call: Call) -> bool {
         match call {
-            Call::Begin(note, false) => self.api.create(note),
-            Call::Begin(note, true) => self.win(note.epoch) != Won::Lost,
-            Call::Save(note) => self.api.save(note),
+            Call::Begin(summary, false) => self.api.create(summary),
+            Call::Begin(summary, true) => self.acquire_epoch(summary.epoch) != EpochResult::Lost,
+            Call::Save(summary) => self.api.save(summary),
             Call::Route(target) => {
-                if target.is_some_and(|target| !self.fleet.at(target).opened) {
-                    self.fleet.breaks(Broken::RoutedUnopened);
+                if target.is_some_and(|target| !self.fleet.at(target).was_writable) {
+                    self.fleet.record_violation(Violation::RoutedUnopened);
                 }
                 self.api.routed = target;
                 true
@@ -308,25 +310,25 @@ impl World {
         let count = match end {
             End::Crashed => &mut left.crashes,
             End::Frozen => &mut left.freezes,
-            End::Stopped | End::GaveUp => &mut left.stops,
+            End::Stopped | End::TimedOut => &mut left.stops,
         };
         *count -= 1;
         if let Some(leader) = self.leader.take() {
-            self.strays.extend(leader.acts.into_iter().map(|act| Stray::Act(leader.who, end, act)));
-            self.strays.extend(leader.calls.into_iter().map(|call| Stray::Call(leader.who, end, call)));
+            self.abandoned.extend(leader.acts.into_iter().map(|act| Abandoned::Act(leader.executor, end, act)));
+            self.abandoned.extend(leader.calls.into_iter().map(|call| Abandoned::Call(leader.executor, end, call)));
         }
         self.ended = Some(end);
     }
 
     /// Checks whether a promotion lock is still valid although its holder is no longer the leader.
-    pub(super) fn outlived(&self, claim: Option<Claim>) -> bool {
-        let leads = self.leader.as_ref().map(|leader| leader.who);
+    pub(super) fn lock_outlives_leader(&self, claim: Option<Claim>) -> bool {
+        let leads = self.leader.as_ref().map(|leader| leader.executor);
         claim.is_some_and(|claim| claim.valid && Some(claim.by) != leads)
     }
 
     pub(super) fn pass_deadlines(&mut self) {
-        let leads = self.leader.as_ref().map(|leader| leader.who);
-        let claims = self.fleet.servers.iter_mut().flat_map(|it| it.claim.iter_mut().chain(&mut it.outlasted));
+        let leads = self.leader.as_ref().map(|leader| leader.executor);
+        let claims = self.fleet.servers.iter_mut().flat_map(|it| it.claim.iter_mut().chain(&mut it.surviving_claim));
         claims.filter(|claim| Some(claim.by) != leads).for_each(|claim| claim.valid = false);
     }
 }

@@ -14,13 +14,13 @@ use baton_core::{
 };
 
 use super::{
-    fleet::{Fate, World},
+    fleet::{Delivery, World},
     servers::{Server, addr, policy, trx, uuid, without},
 };
 
 impl World {
     /// Recreates server `from` with its data at the address of index `to`. Nothing responds at the old address.
-    pub fn make_anew(&mut self, from: usize, to: usize) {
+    pub fn recreate(&mut self, from: usize, to: usize) {
         let old = self.servers.get_mut(&addr(from)).unwrap();
         let new = Server { index: to, was: Some(from), alive: true, ..old.clone() };
         old.alive = false;
@@ -33,7 +33,7 @@ fn two() -> Vec<Server> {
 }
 
 /// Starts a failover that is blocked on the dead semi-sync replica 2.
-fn without_an_acker() -> (World, Machine) {
+fn blocked_on_semi_sync_replica() -> (World, Machine) {
     let mut world = World::new(two(), 1, 10);
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
     let mut machine = world.machine(&policy(3));
@@ -43,8 +43,8 @@ fn without_an_acker() -> (World, Machine) {
 
 #[test]
 fn semi_sync_replica_at_a_new_address_completes_the_quorum() {
-    let (mut world, mut machine) = without_an_acker();
-    world.make_anew(2, 8);
+    let (mut world, mut machine) = blocked_on_semi_sync_replica();
+    world.recreate(2, 8);
     machine.readdress(&world.snapshot(), &without(2));
     assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
     let record = machine.record();
@@ -55,8 +55,8 @@ fn semi_sync_replica_at_a_new_address_completes_the_quorum() {
 /// The next leader has never probed the replica at its old address.
 #[test]
 fn next_leader_recognizes_a_semi_sync_replica_at_its_new_address() {
-    let (mut world, _) = without_an_acker();
-    world.make_anew(2, 8);
+    let (mut world, _) = blocked_on_semi_sync_replica();
+    world.recreate(2, 8);
     world.servers.remove(&addr(2));
     let mut next = world.resume(&without(2));
     assert!(world.run(&mut next, 4000, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
@@ -66,7 +66,7 @@ fn next_leader_recognizes_a_semi_sync_replica_at_its_new_address() {
 /// The semi-sync replica that had the address is dead, and later comes back at a third address.
 #[test]
 fn old_primary_at_a_replica_address_does_not_count_as_that_replica() {
-    let (mut world, mut machine) = without_an_acker();
+    let (mut world, mut machine) = blocked_on_semi_sync_replica();
     let dead = world.servers[&addr(2)].clone();
     let old = Server { index: 2, was: Some(0), alive: true, read_only: true, ..world.servers[&addr(0)].clone() };
     world.servers.insert(addr(2), old);
@@ -97,7 +97,7 @@ fn another_server_with_the_uuid_of_the_old_primary_is_not_taken_for_it() {
 /// back at a third address. The machine is updated after each change.
 fn displaced(world: &mut World, machine: &mut Machine) {
     let old = world.servers[&addr(0)].clone();
-    world.make_anew(3, 0);
+    world.recreate(3, 0);
     machine.readdress(&world.snapshot(), &without(3));
     world.servers.insert(addr(8), Server { index: 8, was: Some(0), alive: true, ..old });
     machine.readdress(&world.snapshot(), &without(3));
@@ -162,9 +162,9 @@ fn other_server_at_the_old_primary_address_is_not_fenced() {
 fn replicas_are_repointed_to_the_new_address_of_a_read_only_primary() {
     for receives in [true, false] {
         let mut world = World::new(two(), 1, 10);
-        (world.tidy, world.open_book) = (false, true);
+        (world.strict_repoint, world.open_book) = (false, true);
         (1..3).for_each(|index| world.servers.get_mut(&addr(index)).unwrap().receiver = receives);
-        world.make_anew(0, 8);
+        world.recreate(0, 8);
         let old = world.servers.get_mut(&addr(8)).unwrap();
         (old.read_only, old.restarted) = (true, true);
         let mut policy = policy(9);
@@ -183,7 +183,7 @@ fn replicas_are_repointed_to_the_new_address_of_a_read_only_primary() {
 
 /// Runs a machine, and halfway through recreates server `from` at a new address and applies `change` to it. If
 /// `watched` is set, that server is the old primary and is probed from then on.
-fn made_anew_meanwhile(
+fn recreated_midway(
     world: &mut World,
     machine: &mut Machine,
     (from, watched): (usize, bool),
@@ -193,12 +193,12 @@ fn made_anew_meanwhile(
     let (mut effects, mut round) = (VecDeque::from(machine.step(gate(world.now), Event::Start)), 0);
     while round < 400 || !effects.is_empty() {
         if round == 200 {
-            world.make_anew(from, 8);
+            world.recreate(from, 8);
             change(world.servers.get_mut(&addr(8)).unwrap());
             machine.readdress(&world.snapshot(), &without(from));
         }
         let event = match effects.pop_front() {
-            Some(effect) => world.perform(effect, machine, Fate::Fine, gate(world.now).leader_until),
+            Some(effect) => world.perform(effect, machine, Delivery::Succeeds, gate(world.now).leader_until),
             None if watched && round > 200 => {
                 Some(Event::OldAnswers(Box::new(world.servers[&addr(8)].observe(world.now, 0, 1, false))))
             }
@@ -216,7 +216,7 @@ fn replica_recreated_after_being_stopped_is_stopped_again() {
     let mut world = World::new(two(), 1, 10);
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
     let mut machine = world.machine(&policy(3));
-    made_anew_meanwhile(&mut world, &mut machine, (1, false), |server| server.receiver = true);
+    recreated_midway(&mut world, &mut machine, (1, false), |server| server.receiver = true);
     assert!(!world.servers[&addr(8)].receiver, "{}", world.log.join("\n"));
 }
 
@@ -226,9 +226,9 @@ fn replica_recreated_during_promotion_returns_the_recovery_to_fencing() {
     let mut world = World::new(two(), 1, 10);
     let mut machine = world.machine(&policy(3));
     let epoch = |effect: &Effect| matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _));
-    world.drive(&mut machine, 200, |effect| if epoch(effect) { Fate::NotDone } else { Fate::Fine });
+    world.drive(&mut machine, 200, |effect| if epoch(effect) { Delivery::RequestLost } else { Delivery::Succeeds });
     assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Promoting, &Some(addr(1))));
-    world.make_anew(2, 8);
+    world.recreate(2, 8);
     machine.readdress(&world.snapshot(), &without(2));
     assert_eq!(machine.record().phase, Phase::Fencing);
 }
@@ -244,7 +244,7 @@ fn old_primary_recreated_after_being_fenced_is_fenced_again() {
         assert!(server.offline, "it was fenced");
         (server.offline, server.read_only) = (false, false);
     };
-    made_anew_meanwhile(&mut world, &mut machine, (0, false), boots);
+    recreated_midway(&mut world, &mut machine, (0, false), boots);
     assert!(world.servers[&addr(8)].offline, "{}", world.log.join("\n"));
 }
 
@@ -255,7 +255,7 @@ fn old_primary_that_returns_with_missing_transactions_is_replaced() {
     world.open_book = true;
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
     let mut machine = world.machine(&policy(3));
-    made_anew_meanwhile(&mut world, &mut machine, (0, true), |server| server.executed = trx(0, 5));
+    recreated_midway(&mut world, &mut machine, (0, true), |server| server.executed = trx(0, 5));
     let (record, log) = (machine.record(), world.log.join("\n"));
     assert!(record.message.ends_with("10.0.0.9:3306 is back and lacks transactions that it had"), "{record:?}\n{log}");
     assert!(world.servers[&addr(8)].offline && world.routed.is_none(), "{log}");

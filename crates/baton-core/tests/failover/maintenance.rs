@@ -4,11 +4,11 @@ use baton_core::{policy::Policy, recovery::Phase};
 
 use super::{
     fleet::{Server, World, addr, policy},
-    switchover::{machine_by, world},
+    switchover::{machine_with_policy, world},
 };
 
 /// Builds `replicas` replicas, of which the last is stopped and under maintenance.
-fn resting(replicas: usize) -> (Vec<Server>, Policy) {
+fn with_maintenance(replicas: usize) -> (Vec<Server>, Policy) {
     let mut servers: Vec<_> = (1..=replicas).map(|index| Server::replica(index, 10, 10)).collect();
     servers[replicas - 1].receiver = false;
     let mut policy = policy(replicas + 1);
@@ -19,10 +19,10 @@ fn resting(replicas: usize) -> (Vec<Server>, Policy) {
 #[test]
 fn maintenance_replica_stays_stopped_after_any_switchover_outcome() {
     for (dies_after, phase, pending) in [(None, Phase::Succeeded, vec![addr(3)]), (Some(2), Phase::Failed, vec![])] {
-        let (servers, policy) = resting(3);
+        let (servers, policy) = with_maintenance(3);
         let mut world = world(servers, 0);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = dies_after;
-        let mut machine = machine_by(&world, 1, &policy);
+        let mut machine = machine_with_policy(&world, 1, &policy);
         let ended = world.run(&mut machine, 4000, |_| 0);
         let (record, log) = (machine.record(), world.log.join("\n"));
         assert!(ended && record.phase == phase, "{record:?}\n{log}");
@@ -35,7 +35,7 @@ fn maintenance_replica_stays_stopped_after_any_switchover_outcome() {
 #[test]
 fn maintenance_replica_is_started_if_the_new_primary_needs_its_acks() {
     for (replicas, started) in [(2, true), (3, false)] {
-        let (servers, policy) = resting(replicas);
+        let (servers, policy) = with_maintenance(replicas);
         let mut world = World::new(servers, 1, 10);
         let mut machine = world.machine(&policy);
         let ended = world.run(&mut machine, 4000, |_| 0);
@@ -48,10 +48,10 @@ fn maintenance_replica_is_started_if_the_new_primary_needs_its_acks() {
 /// The replica has no GTIDs because a user is resetting or restoring it.
 #[test]
 fn maintenance_replica_without_gtids_is_not_started() {
-    let (mut servers, policy) = resting(2);
+    let (mut servers, policy) = with_maintenance(2);
     servers[1] = Server { receiver: false, ..Server::replica(2, 0, 0) };
     let mut world = world(servers, 1);
-    let mut machine = machine_by(&world, 1, &policy);
+    let mut machine = machine_with_policy(&world, 1, &policy);
     world.run(&mut machine, 4000, |_| 0);
     assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));
 }
@@ -60,7 +60,7 @@ fn maintenance_replica_without_gtids_is_not_started() {
 #[test]
 fn next_executor_knows_whether_a_maintenance_replica_was_already_stopped() {
     for replicates in [true, false] {
-        let (mut servers, policy) = resting(3);
+        let (mut servers, policy) = with_maintenance(3);
         servers[2].receiver = replicates;
         let start = World::new(servers, 1, 10);
         let stop = format!("Act({:?}, StopReceiver", addr(3));

@@ -14,7 +14,7 @@ use baton_core::{
 };
 
 use super::{
-    fleet::{Fate, World},
+    fleet::{Delivery, World},
     servers::{Server, addr, policy, trx, without},
 };
 
@@ -30,7 +30,7 @@ fn waiting(read_only: Mode) -> (World, Machine) {
     policy.failover.read_only = read_only;
     let mut machine = world.machine(&policy);
     assert!(!world.run(&mut machine, 300, |_| 0), "without an acker nobody becomes writable");
-    let record = world.journal.as_ref().unwrap();
+    let record = world.persisted.as_ref().unwrap();
     assert_eq!((record.message.as_str(), &record.new_primary), (REASON, &None));
     let untouched = |server: &Server| server.claimed.is_none() && !server.source_side;
     assert!(world.servers.values().filter(|server| server.index > 0).all(untouched), "{}", world.log.join("\n"));
@@ -58,7 +58,7 @@ fn old_primary_that_returns_with_all_transactions_stays_the_primary() {
 fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
     let (mut world, mut machine) = waiting(Mode::Automatic);
     back(&mut world, 11);
-    world.make_anew(0, 8);
+    world.recreate(0, 8);
     let mut policy = without(0);
     policy.failover.read_only = Mode::Automatic;
     machine.readdress(&world.snapshot(), &policy);
@@ -94,8 +94,8 @@ fn old_primary_that_needs_manual_action_is_named_in_the_message() {
     let (mut world, mut machine) = waiting(Mode::DetectOnly);
     back(&mut world, 11);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
-    let told = &machine.record().message;
-    assert!(told.starts_with(REASON) && told.contains("10.0.0.1:3306 is back, lacks nothing"), "{told}");
+    let message = &machine.record().message;
+    assert!(message.starts_with(REASON) && message.contains("10.0.0.1:3306 is back, lacks nothing"), "{message}");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn returning_semi_sync_replica_unblocks_the_failover() {
     world.servers.get_mut(&addr(3)).unwrap().alive = true;
     assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
-    assert!(world.servers[&addr(1)].executed.contains(&world.acknowledged));
+    assert!(world.servers[&addr(1)].executed.contains(&world.confirmed));
 }
 
 /// The leader promoted a server and failed. The next leader has only probes from before the takeover. It must not stop
@@ -130,7 +130,7 @@ fn next_executor_does_not_stop_replicas_of_the_new_primary() {
         let mut world = start.clone();
         let mut machine = world.machine(&policy);
         world.run(&mut machine, effects, |_| 0);
-        let phase = world.journal.as_ref().unwrap().phase;
+        let phase = world.persisted.as_ref().unwrap().phase;
         (phase == Phase::Writable && world.attached(1) == [2, 3]).then_some(world)
     };
     let mut world = (1..200).find_map(open).unwrap();
@@ -140,7 +140,7 @@ fn next_executor_does_not_stop_replicas_of_the_new_primary() {
     // Deliver probes from after the takeover late. They confirm that the replicas are connected.
     for round in 0..40 {
         let event = match effects.pop_front() {
-            Some(effect) => world.perform(effect, &next, Fate::Fine, gate(world.now).leader_until),
+            Some(effect) => world.perform(effect, &next, Delivery::Succeeds, gate(world.now).leader_until),
             None if round < 20 => Some(Event::Tick),
             None => [2, 3].get(round - 20).map(|index| {
                 let seen = world.servers[&addr(*index)].observe(world.now, 0, 1, true);
@@ -170,7 +170,7 @@ fn only_semi_sync_replica_is_passed_over_for_an_equal_candidate() {
 
 /// Runs a machine while stopping the receiver of replica `index` takes 1.5 s. MySQL 9.7 occasionally needs a second or
 /// two for that.
-fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
+fn run_with_slow_replica(world: &mut World, machine: &mut Machine, index: usize) {
     let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
     let (mut effects, mut late) = (VecDeque::from(machine.step(gate(world.now), Event::Start)), None);
     for _ in 0..4000 {
@@ -188,7 +188,7 @@ fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
             }
         };
         let event = match due {
-            Some(effect) => world.perform(effect, machine, Fate::Fine, gate(world.now).leader_until),
+            Some(effect) => world.perform(effect, machine, Delivery::Succeeds, gate(world.now).leader_until),
             None => Some(Event::Tick),
         };
         effects.extend(event.into_iter().flat_map(|event| machine.step(gate(world.now), event)));
@@ -202,7 +202,7 @@ fn replica_that_is_slow_to_stop_does_not_cause_a_refusal() {
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
     let cause = Cause { analysis: "StalledPrimary".to_owned(), server: addr(0), reason: String::new() };
     let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
-    run_with_a_slow_one(&mut world, &mut machine, 2);
+    run_with_slow_replica(&mut world, &mut machine, 2);
     let record = machine.record();
     assert_eq!(record.phase, Phase::Succeeded, "{record:?}\n{}", world.log.join("\n"));
 }
@@ -221,7 +221,7 @@ fn every_replica_is_awaited_if_all_semi_sync_replicas_are_gone() {
     let mut machine = Machine::new(&world.snapshot(), &policy, cause, Epoch(7), "a", world.now);
     machine.presume_dead();
     assert!(machine.give_up_on(&[addr(0), addr(1)], &world.snapshot(), &policy));
-    run_with_a_slow_one(&mut world, &mut machine, 3);
+    run_with_slow_replica(&mut world, &mut machine, 3);
     let record = machine.record();
     let made = (record.phase, &record.new_primary);
     assert_eq!(made, (Phase::Succeeded, &Some(addr(3))), "{record:?}\n{}", world.log.join("\n"));

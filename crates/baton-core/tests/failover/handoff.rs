@@ -9,18 +9,18 @@ use baton_core::{
     },
 };
 
-use super::fleet::{Fate, Server, World, addr, one, policy, trx};
+use super::fleet::{Delivery, Server, World, addr, one, policy, trx};
 
 fn world() -> World {
     World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 8, 8)], 1, 10)
 }
 
 /// Runs a leader that has a Job, until it has handed off the record or finished the recovery itself.
-fn led(world: &mut World, when: When, fate: impl FnMut(&str) -> Fate) -> Machine {
-    let mut fate = fate;
+fn run_leader(world: &mut World, when: When, delivery: impl FnMut(&str) -> Delivery) -> Machine {
+    let mut delivery = delivery;
     let mut machine = world.machine(&policy(4));
     machine.leave_to("shop-7-failover".to_owned(), when);
-    world.drive(&mut machine, 600, |effect| fate(&format!("{effect:?}")));
+    world.drive(&mut machine, 600, |effect| delivery(&format!("{effect:?}")));
     machine
 }
 
@@ -28,20 +28,20 @@ fn led(world: &mut World, when: When, fate: impl FnMut(&str) -> Fate) -> Machine
 fn handoff_happens_before_any_action_or_after_the_primary_is_writable() {
     for (when, phase, done) in [(When::AtOnce, Phase::Pending, false), (When::Writable, Phase::Writable, true)] {
         let mut world = world();
-        let machine = led(&mut world, when, |_| Fate::Fine);
+        let machine = run_leader(&mut world, when, |_| Delivery::Succeeds);
         assert!(machine.left() && machine.finished(), "{}", world.log.join("\n"));
-        let journal = world.journal.clone().unwrap();
-        assert_eq!((journal.phase, journal.executor.as_str()), (phase, ""));
+        let persisted = world.persisted.clone().unwrap();
+        assert_eq!((persisted.phase, persisted.executor.as_str()), (phase, ""));
         let acted = world.log.iter().any(|line| line.contains("Act(") && !line.contains("Finish"));
         assert_eq!(acted, done, "{}", world.log.join("\n"));
         // The new primary's channel must be removed before the handoff. After a restart it would otherwise appear to be
         // a replica.
         assert_eq!(world.servers[&addr(1)].source.is_none(), done);
         // The Job has only the record.
-        let mut job = world.employ(&policy(4));
+        let mut job = world.resume_as_job(&policy(4));
         assert!(world.run(&mut job, 2000, |_| 0), "{}", world.log.join("\n"));
         assert_eq!((job.record().phase, &job.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
-        let opened = world.log.iter().filter(|line| line.contains("Fine Act(") && line.contains("Unfence"));
+        let opened = world.log.iter().filter(|line| line.contains("Succeeds Act(") && line.contains("Unfence"));
         assert_eq!(opened.count(), 1, "clients are let in once\n{}", world.log.join("\n"));
         assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
     }
@@ -51,23 +51,28 @@ fn handoff_happens_before_any_action_or_after_the_primary_is_writable() {
 fn leader_finishes_the_recovery_and_reports_why_the_job_is_missing() {
     for when in [When::AtOnce, When::Writable] {
         let mut world = world();
-        let machine = led(&mut world, when, |effect| if effect == "StartJob" { Fate::NotDone } else { Fate::Fine });
+        let machine =
+            run_leader(
+                &mut world,
+                when,
+                |effect| if effect == "StartJob" { Delivery::RequestLost } else { Delivery::Succeeds },
+            );
         assert!(!machine.left());
-        let journal = world.journal.clone().unwrap();
-        assert_eq!(journal.phase, Phase::Succeeded, "{}", world.log.join("\n"));
-        assert_eq!(journal.job.unwrap().problem, "no quota");
+        let persisted = world.persisted.clone().unwrap();
+        assert_eq!(persisted.phase, Phase::Succeeded, "{}", world.log.join("\n"));
+        assert_eq!(persisted.job.unwrap().problem, "no quota");
     }
 }
 
 #[test]
 fn no_action_runs_while_the_handoff_outcome_is_unknown() {
     for when in [When::AtOnce, When::Writable] {
-        for lost in [Fate::AnswerLost, Fate::NotDone] {
+        for lost in [Delivery::ResponseLost, Delivery::RequestLost] {
             let mut world = world();
             let mut leaves = 0;
-            let machine = led(&mut world, when, |effect| {
+            let machine = run_leader(&mut world, when, |effect| {
                 leaves += u32::from(effect == "Leave");
-                if effect == "Leave" && leaves < 4 { lost } else { Fate::Fine }
+                if effect == "Leave" && leaves < 4 { lost } else { Delivery::Succeeds }
             });
             let first = world.log.iter().position(|line| line.contains("Leave")).unwrap();
             let after: Vec<_> = world.log[first..].iter().filter(|line| line.contains("Act(")).collect();
@@ -80,14 +85,14 @@ fn no_action_runs_while_the_handoff_outcome_is_unknown() {
 fn job_uses_the_old_primary_set_from_the_record() {
     for (choice, phase) in [(DataLoss::Refuse, Phase::Refused), (DataLoss::Accept, Phase::Succeeded)] {
         let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 8, 8)], 0, 10);
-        world.old_seen = trx(0, 10);
+        world.old_probed_set = trx(0, 10);
         let mut policy = policy(3);
         policy.failover.data_loss = Some(choice);
         let mut leader = world.machine(&policy);
         leader.leave_to("shop-7-failover".to_owned(), When::AtOnce);
-        world.drive(&mut leader, 100, |_| Fate::Fine);
+        world.drive(&mut leader, 100, |_| Delivery::Succeeds);
         assert!(leader.left(), "{}", world.log.join("\n"));
-        let mut job = world.employ(&policy);
+        let mut job = world.resume_as_job(&policy);
         assert!(world.run(&mut job, 2000, |_| 0), "{}", world.log.join("\n"));
         assert_eq!(job.record().phase, phase, "{}", job.record().message);
         let lost = Some(Loss::AtLeast(trx(0, 10).subtract(&trx(0, 8))));
@@ -100,7 +105,11 @@ fn leader_does_not_fence_while_the_handoff_outcome_is_unknown() {
     let mut world = world();
     let mut machine = world.machine(&policy(4));
     machine.leave_to("shop-7-failover".to_owned(), When::Writable);
-    world.drive(&mut machine, 600, |effect| if *effect == Effect::Leave { Fate::NotDone } else { Fate::Fine });
+    world.drive(
+        &mut machine,
+        600,
+        |effect| if *effect == Effect::Leave { Delivery::RequestLost } else { Delivery::Succeeds },
+    );
     assert!(machine.record().phase == Phase::Writable && !machine.left(), "{}", world.log.join("\n"));
     let old = world.servers.get_mut(&addr(0)).unwrap();
     (old.alive, old.read_only) = (true, false);
@@ -136,7 +145,7 @@ fn job_accepts_the_epoch_row_of_a_chosen_server_it_never_probed() {
     };
     let mut world = (1..200).find_map(written).unwrap();
     world.servers.get_mut(&addr(1)).unwrap().alive = false;
-    let mut job = world.employ(&policy);
+    let mut job = world.resume_as_job(&policy);
     assert!(world.run(&mut job, 4000, |_| 0), "{:?}\n{}", job.record(), world.log.join("\n"));
     assert_eq!((job.record().phase, &job.record().new_primary), (Phase::Succeeded, &Some(addr(2))));
 }

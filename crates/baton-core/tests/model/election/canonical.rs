@@ -8,33 +8,33 @@ use baton_core::{
     time::Mono,
 };
 
-use super::world::{Contender, Mutation, NOW, Setup, Wire, World};
+use super::world::{Connection, Contender, Mutation, NOW, Setup, World};
 
 /// Converts a state to its canonical form.
-pub(super) fn forget(setup: &Setup, world: &mut World) {
+pub(super) fn canonicalize(setup: &Setup, world: &mut World) {
     let lease_ms = setup.contenders.iter().map(|(_, timing)| timing.lease_ms()).max().unwrap_or(0);
     let current = world.lease.as_ref().map(|record| record.version.clone());
     for contender in &mut world.contenders {
-        contender.forget_ages(Mono(NOW.0.saturating_sub(lease_ms)));
-        contender.forget_fields();
-        contender.forget_outdated(current.as_ref());
+        contender.clamp_ages(Mono(NOW.0.saturating_sub(lease_ms)));
+        contender.clear_unused_fields();
+        contender.drop_outdated_lease(current.as_ref());
         let late = |call: &Effect| matches!(call, Effect::Replace { over, .. } if Some(over) != current.as_ref());
-        if setup.mutation == Mutation::None && contender.stray.as_ref().is_some_and(late) {
-            contender.stray = None;
+        if setup.mutation == Mutation::None && contender.abandoned_write.as_ref().is_some_and(late) {
+            contender.abandoned_write = None;
         }
         if !setup.prompt {
-            contender.forget_pace();
+            contender.clear_retry_state();
         }
     }
     let alike = setup.contenders.windows(2).all(|pair| pair[0] == pair[1]);
     if alike && setup.mutation != Mutation::SameIdentity {
-        forget_order(world);
+        sort_contenders(world);
     }
-    forget_versions(world);
+    renumber_versions(world);
 }
 
 /// Renumbers resource versions in order of appearance. They are only compared for equality.
-fn forget_versions(world: &mut World) {
+fn renumber_versions(world: &mut World) {
     let mut known: Vec<String> = Vec::new();
     for version in versions(world) {
         let number = known.iter().position(|name| *name == version.resource).unwrap_or_else(|| {
@@ -47,8 +47,8 @@ fn forget_versions(world: &mut World) {
 
 /// Sorts the contenders and renames them by position. Contenders with the same clock rate and timing are
 /// interchangeable.
-fn forget_order(world: &mut World) {
-    world.contenders.sort_by_cached_key(look);
+fn sort_contenders(world: &mut World) {
+    world.contenders.sort_by_cached_key(sort_key);
     let order: Vec<String> = world.contenders.iter().map(|contender| contender.machine.me.clone()).collect();
     for name in names(world) {
         if let Some(place) = order.iter().position(|each| each == name) {
@@ -59,17 +59,17 @@ fn forget_order(world: &mut World) {
 
 /// Returns a contender's sort key, which ignores names and versions. Ties keep their order. That may leave two
 /// equivalent states distinct, which only costs search time.
-fn look(contender: &Contender) -> impl Ord + use<> {
+fn sort_key(contender: &Contender) -> impl Ord + use<> {
     let machine = &contender.machine;
-    let wire = match &contender.wire {
-        Wire::Asleep(until) => (0, *until),
-        Wire::Sent(Effect::Create(_)) => (1, NOW),
-        Wire::Sent(_) => (2, NOW),
-        Wire::Answered(Input::Observed(_)) => (3, NOW),
-        Wire::Answered(Input::Wrote(_)) => (4, NOW),
-        Wire::Answered(_) => (5, NOW),
-        Wire::Ended(_) => (6, NOW),
-        Wire::Crashed => (7, NOW),
+    let connection = match &contender.connection {
+        Connection::Asleep(until) => (0, *until),
+        Connection::Sent(Effect::Create(_)) => (1, NOW),
+        Connection::Sent(_) => (2, NOW),
+        Connection::Responded(Input::Observed(_)) => (3, NOW),
+        Connection::Responded(Input::Wrote(_)) => (4, NOW),
+        Connection::Responded(_) => (5, NOW),
+        Connection::Ended(_) => (6, NOW),
+        Connection::Crashed => (7, NOW),
     };
     let call = match &machine.call {
         Call::Write { started, .. } => Some(*started),
@@ -80,7 +80,7 @@ fn look(contender: &Contender) -> impl Ord + use<> {
         (own, seen.record.as_ref().is_some_and(Record::is_released), seen.since)
     });
     let releasing = matches!(machine.stage, Stage::Releasing(_));
-    (wire, machine.leader_until, call, seen, machine.unsure, contender.stray.is_some(), releasing)
+    (connection, machine.leader_until, call, seen, machine.unsure, contender.abandoned_write.is_some(), releasing)
 }
 
 /// Returns every holder identity stored in the state.
@@ -111,32 +111,32 @@ impl Contender {
         if let Call::Write { claim, .. } = &mut self.machine.call {
             names.push(&mut claim.holder);
         }
-        match &mut self.wire {
-            Wire::Answered(Input::Observed(Some(record))) => names.extend(record.holder.as_mut()),
-            Wire::Sent(call) => names.extend(claim(call).map(|claim| &mut claim.holder)),
+        match &mut self.connection {
+            Connection::Responded(Input::Observed(Some(record))) => names.extend(record.holder.as_mut()),
+            Connection::Sent(call) => names.extend(claim(call).map(|claim| &mut claim.holder)),
             _ => {}
         }
-        names.extend(self.stray.as_mut().and_then(claim).map(|claim| &mut claim.holder));
+        names.extend(self.abandoned_write.as_mut().and_then(claim).map(|claim| &mut claim.holder));
         names
     }
 
     fn versions(&mut self) -> Vec<&mut Version> {
         let seen = self.machine.seen.as_mut().and_then(|seen| seen.record.as_mut());
         let mut versions: Vec<&mut Version> = seen.map(|record| &mut record.version).into_iter().collect();
-        match &mut self.wire {
-            Wire::Answered(Input::Observed(Some(record))) => versions.push(&mut record.version),
-            Wire::Answered(Input::Wrote(version)) => versions.push(version),
-            Wire::Sent(Effect::Replace { over, .. }) => versions.push(over),
+        match &mut self.connection {
+            Connection::Responded(Input::Observed(Some(record))) => versions.push(&mut record.version),
+            Connection::Responded(Input::Wrote(version)) => versions.push(version),
+            Connection::Sent(Effect::Replace { over, .. }) => versions.push(over),
             _ => {}
         }
-        if let Some(Effect::Replace { over, .. }) = &mut self.stray {
+        if let Some(Effect::Replace { over, .. }) = &mut self.abandoned_write {
             versions.push(over);
         }
         versions
     }
 
     /// Clamps timestamps. All ages beyond the longest relevant duration are equivalent, and so are all past deadlines.
-    fn forget_ages(&mut self, oldest: Mono) {
+    fn clamp_ages(&mut self, oldest: Mono) {
         let machine = &mut self.machine;
         let ago = |ms: u64| Mono(NOW.0.saturating_sub(ms));
         machine.round = machine.round.max(ago(machine.timing.retry_ms()));
@@ -152,27 +152,27 @@ impl Contender {
         if let Stage::Releasing(until) = &mut machine.stage {
             *until = (*until).max(NOW);
         }
-        if let Wire::Asleep(until) = &mut self.wire {
+        if let Connection::Asleep(until) = &mut self.connection {
             *until = (*until).max(NOW);
         }
     }
 
     /// Clears the fields that are overwritten before they are read, and those that are only informational.
-    fn forget_fields(&mut self) {
+    fn clear_unused_fields(&mut self) {
         let machine = &mut self.machine;
-        match self.wire {
-            Wire::Asleep(_) => (machine.round, machine.reread) = (NOW, false),
-            Wire::Ended(_) | Wire::Crashed => {
+        match self.connection {
+            Connection::Asleep(_) => (machine.round, machine.reread) = (NOW, false),
+            Connection::Ended(_) | Connection::Crashed => {
                 (machine.seen, machine.round, machine.reread) = (None, NOW, false);
                 (machine.call, machine.unsure) = (Call::None, false);
             }
-            Wire::Sent(_) | Wire::Answered(_) => {}
+            Connection::Sent(_) | Connection::Responded(_) => {}
         }
-        if let Wire::Ended(Outcome::Lost(Lost::Taken { holder })) = &mut self.wire {
+        if let Connection::Ended(Outcome::Lost(Lost::Taken { holder })) = &mut self.connection {
             *holder = None;
         }
-        let sent = if let Wire::Sent(call) = &mut self.wire { Some(call) } else { None };
-        for claim in [self.stray.as_mut(), sent].into_iter().flatten().filter_map(claim) {
+        let sent = if let Connection::Sent(call) = &mut self.connection { Some(call) } else { None };
+        for claim in [self.abandoned_write.as_mut(), sent].into_iter().flatten().filter_map(claim) {
             (claim.transitions, claim.acquired) = (0, false);
         }
         if let Call::Write { claim, .. } = &mut machine.call {
@@ -186,9 +186,9 @@ impl Contender {
     /// Forgets another holder's Lease if it is neither the `current` version nor in a pending response. That version
     /// will never be seen again, so knowing it has no effect. An absent Lease is forgotten too, because its age is
     /// never used.
-    fn forget_outdated(&mut self, current: Option<&Version>) {
-        let coming = match &self.wire {
-            Wire::Answered(Input::Observed(Some(record))) => Some(&record.version),
+    fn drop_outdated_lease(&mut self, current: Option<&Version>) {
+        let coming = match &self.connection {
+            Connection::Responded(Input::Observed(Some(record))) => Some(&record.version),
             _ => None,
         };
         let me = &self.machine.me;
@@ -202,9 +202,9 @@ impl Contender {
     }
 
     /// Clears the retry state, which has no effect in models where a process may wake at any time.
-    fn forget_pace(&mut self) {
+    fn clear_retry_state(&mut self) {
         (self.machine.round, self.machine.reread) = (NOW, false);
-        if let Wire::Asleep(until) = &mut self.wire {
+        if let Connection::Asleep(until) = &mut self.connection {
             *until = NOW;
         }
     }

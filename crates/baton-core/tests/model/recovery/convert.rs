@@ -15,7 +15,7 @@ use baton_core::{
 use super::{
     fake::{self, addr},
     servers::{Fleet, PER_SERVER, SERVERS, Set, one},
-    statements::Say,
+    statements::ModelAction,
 };
 
 /// Constant reading of every clock, in milliseconds. It exceeds every duration that the machine measures.
@@ -23,7 +23,7 @@ pub(super) const NOW: Mono = Mono(100_000);
 
 /// The model's form of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct View {
+pub(super) struct ModelProbe {
     server: u8,
     pub executed: Set,
     received: Set,
@@ -34,11 +34,11 @@ pub(super) struct View {
     read_only: bool,
     offline: bool,
     source_side: bool,
-    acker: bool,
+    replica_side: bool,
     clients: u8,
 }
 
-impl View {
+impl ModelProbe {
     pub(super) fn of(fleet: &Fleet, server: u8) -> Self {
         let it = fleet.at(server);
         Self {
@@ -52,7 +52,7 @@ impl View {
             read_only: it.read_only || it.super_read_only,
             offline: it.offline,
             source_side: it.source_side,
-            acker: it.acker,
+            replica_side: it.replica_side,
             clients: fleet.attached(server),
         }
     }
@@ -67,7 +67,7 @@ impl View {
             read_only: self.read_only,
             offline: self.offline,
             source_side: self.source_side,
-            acker: self.acker,
+            acker: self.replica_side,
             ..fake::Server::replica(usize::from(self.server), 0, 0)
         };
         server.observe(at, u32::from(self.clients), 1, self.connected)
@@ -84,8 +84,8 @@ fn transactions(set: Set) -> GtidSet {
 
 /// Result of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Answer {
-    Seen(View),
+pub(super) enum ActionResult {
+    Success(ModelProbe),
     /// No response arrived.
     Silent,
     /// The connection was refused because the server is down.
@@ -96,25 +96,25 @@ pub(super) enum Answer {
 
 /// The model's form of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Told {
+pub(super) enum ModelEvent {
     Start,
     Begun(bool),
     Saved(Option<u8>, bool),
     Routed(Option<u8>, bool),
-    Acted(u8, Answer),
+    Acted(u8, ActionResult),
     /// A periodic probe of a server.
-    Looked(View),
+    Probed(ModelProbe),
     /// This many milliseconds have passed.
     Passed(u64),
 }
 
 /// The model's form of an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Wish {
+pub(super) enum ModelEffect {
     Begin,
     Save,
     Route(Option<u8>),
-    Act(u8, Say),
+    Act(u8, ModelAction),
 }
 
 pub(super) fn index_of(server: &ServerAddr) -> u8 {
@@ -127,69 +127,69 @@ pub(super) fn failure(up: bool) -> Failure {
     Failure { at: NOW, kind, message: kind.reason().to_owned() }
 }
 
-pub(super) fn event(told: Told, old_primary: &ServerAddr) -> Event {
+pub(super) fn to_event(event: ModelEvent, old_primary: &ServerAddr) -> Event {
     let result = |done: bool| if done { Ok(()) } else { Err("unavailable".to_owned()) };
     let named = |server: Option<u8>| server.map(|server| addr(usize::from(server)));
-    match told {
-        Told::Start => Event::Start,
-        Told::Begun(done) => Event::Begun(result(done)),
-        Told::Saved(choice, done) => Event::Saved(Stored { choice: named(choice), closed: false }, result(done)),
-        Told::Routed(target, done) => Event::Routed(named(target), result(done)),
-        Told::Acted(server, answer) => {
+    match event {
+        ModelEvent::Start => Event::Start,
+        ModelEvent::Begun(done) => Event::Begun(result(done)),
+        ModelEvent::Saved(choice, done) => Event::Saved(Stored { choice: named(choice), closed: false }, result(done)),
+        ModelEvent::Routed(target, done) => Event::Routed(named(target), result(done)),
+        ModelEvent::Acted(server, result) => {
             let server = addr(usize::from(server));
-            let result = outcome(&server, answer);
+            let result = outcome(&server, result);
             Event::Acted(server, result)
         }
-        Told::Looked(view) => {
-            let server = addr(usize::from(view.server));
+        ModelEvent::Probed(probe) => {
+            let server = addr(usize::from(probe.server));
             // Timestamp the probe so that it started after everything that the machine knows.
-            let seen = Box::new(view.observation(NOW.plus_ms(2)));
-            if server == *old_primary { Event::OldAnswers(seen) } else { Event::Looked(server, seen) }
+            let probe = Box::new(probe.observation(NOW.plus_ms(2)));
+            if server == *old_primary { Event::OldAnswers(probe) } else { Event::Looked(server, probe) }
         }
-        Told::Passed(_) => Event::Tick,
+        ModelEvent::Passed(_) => Event::Tick,
     }
 }
 
-fn outcome(server: &ServerAddr, answer: Answer) -> Result<Box<Observation>, ActionError> {
+fn outcome(server: &ServerAddr, result: ActionResult) -> Result<Box<Observation>, ActionError> {
     let server = server.clone();
-    match answer {
-        Answer::Seen(view) => Ok(Box::new(view.observation(NOW))),
-        Answer::Silent => Err(ActionError::Contact { server, failure: failure(true) }),
-        Answer::Gone => Err(ActionError::Contact { server, failure: failure(false) }),
-        Answer::Precondition => Err(ActionError::Precondition { server, reason: "it did not hold".to_owned() }),
-        Answer::Denied => {
+    match result {
+        ActionResult::Success(probe) => Ok(Box::new(probe.observation(NOW))),
+        ActionResult::Silent => Err(ActionError::Contact { server, failure: failure(true) }),
+        ActionResult::Gone => Err(ActionError::Contact { server, failure: failure(false) }),
+        ActionResult::Precondition => Err(ActionError::Precondition { server, reason: "it did not hold".to_owned() }),
+        ActionResult::Denied => {
             Err(ActionError::Refused { server, statement: "a test", code: 1290, message: "refused".to_owned() })
         }
     }
 }
 
-pub(super) fn wish(effect: &Effect) -> Option<Wish> {
+pub(super) fn model_effect(effect: &Effect) -> Option<ModelEffect> {
     Some(match effect {
-        Effect::Begin => Wish::Begin,
-        Effect::Save => Wish::Save,
-        Effect::Route(target) => Wish::Route(target.as_ref().map(index_of)),
-        Effect::Act(server, action, _) => Wish::Act(index_of(server), say(action)),
+        Effect::Begin => ModelEffect::Begin,
+        Effect::Save => ModelEffect::Save,
+        Effect::Route(target) => ModelEffect::Route(target.as_ref().map(index_of)),
+        Effect::Act(server, action, _) => ModelEffect::Act(index_of(server), model_action(action)),
         Effect::StartJob | Effect::Leave => panic!("no recovery is left to a Job here"),
         Effect::Finish => return None,
     })
 }
 
-fn say(action: &Action) -> Say {
+fn model_action(action: &Action) -> ModelAction {
     let number = |epoch: &Epoch| u8::try_from(epoch.0).unwrap();
     match action {
-        Action::Look => Say::Look,
-        Action::StopReceiver => Say::StopReceiver,
-        Action::StartReceiver => Say::StartReceiver,
-        Action::StartApplier => Say::StartApplier,
-        Action::WaitApplied { .. } => Say::WaitApplied,
-        Action::SemiSyncSource { on, .. } => Say::SourceSide(*on),
-        Action::Fence => Say::Fence,
-        Action::SetReadOnly => Say::SetReadOnly,
-        Action::Claim { epoch, .. } => Say::Claim(number(epoch)),
-        Action::WriteEpoch { epoch, .. } => Say::WriteEpoch(number(epoch)),
-        Action::Unfence => Say::Unfence,
-        Action::ForgetSource => Say::ForgetSource,
-        Action::Repoint { source, semi_sync } => Say::Repoint(index_of(source), *semi_sync),
+        Action::Look => ModelAction::Look,
+        Action::StopReceiver => ModelAction::StopReceiver,
+        Action::StartReceiver => ModelAction::StartReceiver,
+        Action::StartApplier => ModelAction::StartApplier,
+        Action::WaitApplied { .. } => ModelAction::WaitApplied,
+        Action::SemiSyncSource { on, .. } => ModelAction::SourceSide(*on),
+        Action::Fence => ModelAction::Fence,
+        Action::SetReadOnly => ModelAction::SetReadOnly,
+        Action::Claim { epoch, .. } => ModelAction::Claim(number(epoch)),
+        Action::WriteEpoch { epoch, .. } => ModelAction::WriteEpoch(number(epoch)),
+        Action::Unfence => ModelAction::Unfence,
+        Action::ForgetSource => ModelAction::ForgetSource,
+        Action::Repoint { source, semi_sync } => ModelAction::Repoint(index_of(source), *semi_sync),
         other => panic!("a recovery is not known to say {other:?}"),
     }
 }

@@ -9,7 +9,7 @@ use baton_core::{
     step::Action,
 };
 
-use super::fleet::{Fate, Server, World, addr, one, policy};
+use super::fleet::{Delivery, Server, World, addr, one, policy};
 
 fn moves(effect: &Effect, index: usize) -> bool {
     matches!(effect, Effect::Act(server, Action::Repoint { .. }, _) if *server == addr(index))
@@ -23,7 +23,7 @@ fn skipped_semi_sync_replica_is_retried_when_the_epoch_write_waits() {
     world.drive(&mut machine, 2000, |effect| {
         let lost = moves(effect, 2) && left > 0;
         left -= u32::from(lost);
-        if lost { Fate::NotDone } else { Fate::Fine }
+        if lost { Delivery::RequestLost } else { Delivery::Succeeds }
     });
     assert_eq!((left, machine.record().phase), (0, Phase::Succeeded), "{:?}", machine.record());
 }
@@ -36,11 +36,11 @@ fn recovery_is_not_aborted_when_a_replica_has_the_waiting_epoch_row() {
     let mut machine = world.machine(&policy(3));
     // No action reaches server 1 after its receiver is stopped.
     world.drive(&mut machine, 12, |effect| match effect {
-        Effect::Act(server, Action::StopReceiver, _) if *server == addr(1) => Fate::Fine,
-        Effect::Act(server, ..) if *server == addr(1) => Fate::NotDone,
-        _ => Fate::Fine,
+        Effect::Act(server, Action::StopReceiver, _) if *server == addr(1) => Delivery::Succeeds,
+        Effect::Act(server, ..) if *server == addr(1) => Delivery::RequestLost,
+        _ => Delivery::Succeeds,
     });
-    assert_eq!(world.journal.as_ref().unwrap().new_primary, Some(addr(1)));
+    assert_eq!(world.persisted.as_ref().unwrap().new_primary, Some(addr(1)));
     world.epochs.insert((1, 1), Epoch(7));
     let chosen = world.servers.get_mut(&addr(1)).unwrap();
     (chosen.stuck, chosen.source_side) = (one(1, 1), true);
@@ -61,7 +61,11 @@ fn restarted_semi_sync_replica_is_repointed_again() {
     world.drive(&mut machine, 200, |effect| {
         moved |= moves(effect, 2);
         // Drop every epoch write, so that the promotion is still in progress at the restart.
-        if matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _)) { Fate::NotDone } else { Fate::Fine }
+        if matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _)) {
+            Delivery::RequestLost
+        } else {
+            Delivery::Succeeds
+        }
     });
     assert!(moved && world.servers[&addr(2)].source == Some(1));
     let acker = world.servers.get_mut(&addr(2)).unwrap();
@@ -91,7 +95,7 @@ fn a_server_that_is_being_rebuilt_is_left_alone_by_a_failover() {
 
 /// Returns the milliseconds until the new primary is made writable, if removing the old primary's endpoint fails for
 /// `refused_ms`.
-fn opened_after(refused_ms: u64) -> u64 {
+fn writable_after_ms(refused_ms: u64) -> u64 {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
     let gate = |world: &World| Gate { now: world.now, leader_until: world.now.plus_ms(2000) };
@@ -105,7 +109,7 @@ fn opened_after(refused_ms: u64) -> u64 {
                 world.perform(
                     effect,
                     &machine,
-                    if refused { Fate::NotDone } else { Fate::Fine },
+                    if refused { Delivery::RequestLost } else { Delivery::Succeeds },
                     gate(&world).leader_until,
                 )
             }
@@ -124,10 +128,10 @@ fn opened_after(refused_ms: u64) -> u64 {
 #[test]
 fn promotion_waits_a_limited_time_for_the_old_endpoint_to_be_removed() {
     let refused_ms = 1500;
-    assert!(opened_after(0) < 500);
-    let opened_ms = opened_after(refused_ms);
+    assert!(writable_after_ms(0) < 500);
+    let opened_ms = writable_after_ms(refused_ms);
     assert!((refused_ms..refused_ms + 500).contains(&opened_ms), "{opened_ms}");
-    let opened_ms = opened_after(60_000);
+    let opened_ms = writable_after_ms(60_000);
     assert!((3000..4000).contains(&opened_ms), "{opened_ms}");
 }
 
@@ -137,7 +141,7 @@ fn failover_completes_even_if_routing_never_succeeds() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 0, 5);
     let mut machine = world.machine(&policy(3));
     let refused = |effect: &Effect| matches!(effect, Effect::Route(Some(_)));
-    world.drive(&mut machine, 2000, |effect| if refused(effect) { Fate::NotDone } else { Fate::Fine });
+    world.drive(&mut machine, 2000, |effect| if refused(effect) { Delivery::RequestLost } else { Delivery::Succeeds });
     assert_eq!(machine.record().phase, Phase::Succeeded, "{:?}", machine.record());
     assert_eq!(world.servers[&addr(2)].source, Some(1));
 }
@@ -151,14 +155,14 @@ fn old_primary_that_returns_late_is_still_fenced() {
     let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
     machine.presume_dead();
     let mut lost_at = None;
-    let happens = |world: &mut World, _: &Machine| {
+    let after_step = |world: &mut World, _: &Machine| {
         if world.log.iter().any(|line| line.contains("WriteEpoch")) {
             let after_ms = world.now.since_ms(*lost_at.get_or_insert(world.now));
             world.servers.get_mut(&addr(1)).unwrap().alive = after_ms > 14_000;
             world.servers.get_mut(&addr(0)).unwrap().alive = after_ms > 12_000;
         }
     };
-    let ended = world.run_while(&mut machine, 4000, |_| 0, happens);
+    let ended = world.run_while(&mut machine, 4000, |_| 0, after_step);
     assert!(ended && world.servers[&addr(0)].read_only, "{:?}\n{}", machine.record(), world.log.join("\n"));
 }
 
@@ -178,9 +182,9 @@ fn old_primary_stays_read_only_while_the_record_states_it_is_fenced() {
         // The choice is persisted. All later writes to the record fail.
         let lost = chosen && matches!(effect, Effect::Save);
         chosen |= matches!(effect, Effect::Save);
-        if lost { Fate::NotDone } else { Fate::Fine }
+        if lost { Delivery::RequestLost } else { Delivery::Succeeds }
     });
-    let closed = world.journal.as_ref().unwrap().stored().closed;
+    let closed = world.persisted.as_ref().unwrap().stored().closed;
     assert!(closed && !world.servers[&addr(0)].writable(), "{}", world.log.join("\n"));
     let chosen = world.servers.get_mut(&addr(1)).unwrap();
     (chosen.alive, chosen.dies_after) = (true, None);

@@ -5,13 +5,13 @@ use baton_core::{policy::Policy, recovery::Phase};
 
 use super::fleet::{Server, World, addr, policy};
 
-/// Returns the cluster at the first step of a recovery at which `so` holds.
-pub fn once(start: &World, policy: &Policy, so: impl Fn(&World) -> bool) -> World {
+/// Returns the cluster at the first step of a recovery at which `condition` holds.
+pub fn first_state_where(start: &World, policy: &Policy, condition: impl Fn(&World) -> bool) -> World {
     let until = |effects: usize| {
         let mut world = start.clone();
         let mut machine = world.machine(policy);
         world.run(&mut machine, effects, |_| 0);
-        so(&world).then_some(world)
+        condition(&world).then_some(world)
     };
     (1..200).find_map(until).unwrap()
 }
@@ -21,7 +21,7 @@ pub fn once(start: &World, policy: &Policy, so: impl Fn(&World) -> bool) -> Worl
 fn moved(policy: &Policy, writable: bool) -> World {
     let replicas = (1..5).map(|index| Server::replica(index, 10, 10)).collect();
     let there = |world: &World| world.attached(1) == [2, 3, 4] && world.servers[&addr(1)].writable() == writable;
-    once(&World::new(replicas, 2, 10), policy, there)
+    first_state_where(&World::new(replicas, 2, 10), policy, there)
 }
 
 fn stops(world: &World, index: usize) -> usize {
@@ -57,7 +57,7 @@ fn replicas_of_a_failed_chosen_server_are_stopped_before_a_new_choice() {
         assert!(world.run(&mut next, 2000, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
         assert_eq!((next.record().phase, &next.record().new_primary), (Phase::Succeeded, &Some(addr(2))));
         assert!(stops(&world, 2) > before, "{}", world.log.join("\n"));
-        assert!(world.servers[&addr(2)].executed.contains(&world.acknowledged));
+        assert!(world.servers[&addr(2)].executed.contains(&world.confirmed));
         assert_eq!(world.attached(2), [3, 4]);
     }
 }
