@@ -81,11 +81,15 @@ mod tests {
     fn ended_executor_lease_is_never_renewed() {
         let mut late = Right::claimed(Timing::FAST, Mono(0), Mono(10));
         late.renewed(Mono(1900), Mono(2000));
-        assert_eq!(late.until(), None, "the answer came when it had ended");
+        assert_eq!(late.until(), None, "the response arrived after the lease expired");
         let mut lost = Right::claimed(Timing::FAST, Mono(0), Mono(10));
         lost.lost();
         lost.renewed(Mono(20), Mono(30));
         assert_eq!(lost.until(), None);
-        assert_eq!(Right::claimed(Timing::FAST, Mono(0), Mono(2000)).until(), None, "an answer that took too long");
+        assert_eq!(
+            Right::claimed(Timing::FAST, Mono(0), Mono(2000)).until(),
+            None,
+            "the response to the claim was too late"
+        );
     }
 }

@@ -63,7 +63,7 @@ pub fn find(
             let evidence = analysis.evidence.iter().cloned().chain(evidence).collect();
             Reopening::Due(Box::new(Analysis { evidence, since: Some(since), ..analysis.clone() }))
         }
-        Err(reason) => Reopening::Held(primary.clone(), format!("not made writable: {reason}")),
+        Err(reason) => Reopening::Held(primary.clone(), format!("primary stays read-only:  {reason}")),
     })
 }
 
@@ -73,7 +73,7 @@ pub fn find(
 pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, asked: bool) -> Option<String> {
     let membership_uncertain = || {
         let persisted = snapshot.ledger.newest().is_some() && !snapshot.ledger.certain() && policy.semi_sync.is_some();
-        persisted.then(|| "it is not known for sure who is written down as ackers".to_owned())
+        persisted.then(|| "the last update of the semi-sync replicas in status.semiSync is unconfirmed".to_owned())
     };
     let forbidden_by_spec = forbidden_by_spec(primary, policy).filter(|_| !asked);
     forbidden_by_spec.or_else(membership_uncertain).or_else(|| proof(snapshot, policy, primary).err())
@@ -85,8 +85,10 @@ fn forbidden_by_spec(primary: &ServerAddr, policy: &Policy) -> Option<String> {
         () if policy.failover.read_only == Mode::DetectOnly => {
             Some("failover.readOnlyPrimary is DetectOnly".to_owned())
         }
-        () if policy.paused => Some("the cluster is paused".to_owned()),
-        () if policy.maintenance.contains(primary) => Some("it is under maintenance".to_owned()),
+        () if policy.paused => Some("the cluster is paused (spec.paused)".to_owned()),
+        () if policy.maintenance.contains(primary) => {
+            Some("the server is under maintenance (spec.maintenance)".to_owned())
+        }
         () => None,
     }
 }
@@ -98,7 +100,11 @@ fn cooldown_reason(policy: &Policy, past: &[Past]) -> Option<String> {
     let recent: Vec<_> = past.iter().filter(recent).collect();
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
     if recent.len() >= ATTEMPTS_MAX || recent.iter().any(|past| past.phase.promoted()) {
-        return Some(format!("{} tried that not long ago; acknowledge it to have it done again", newest.name));
+        let name = &newest.name;
+        return Some(format!(
+            "MysqlFailover {name} recently tried to make the primary writable and started a cooldown; clear it with \
+             `kubectl baton ack`"
+        ));
     }
     backoff_reason(past)
 }
@@ -107,7 +113,9 @@ fn cooldown_reason(policy: &Policy, past: &[Past]) -> Option<String> {
 fn backoff_reason(past: &[Past]) -> Option<String> {
     let recent_failure =
         |past: &&Past| past.reopened && !past.phase.promoted() && !past.acknowledged && past.age_ms < BACKOFF_MS;
-    past.iter().find(recent_failure).map(|past| format!("{} has just failed", past.name))
+    past.iter().find(recent_failure).map(|past| {
+        format!("MysqlFailover {} has just failed to make the primary writable; waiting before a retry", past.name)
+    })
 }
 
 /// Proves that the primary has every confirmed commit, and returns the evidence.
@@ -122,21 +130,25 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
     if !holds(Rule::ReopenProof) {
         return Ok(Vec::new());
     }
-    let state = snapshot.servers.get(primary).ok_or("it is not known")?;
+    let state = snapshot.servers.get(primary).ok_or("the primary has not been probed")?;
     let (Some(since), Some(probe)) = (state.closed_since, state.answering()) else {
-        return Err("it does not answer, or accepts writes".to_owned());
+        return Err("the primary does not respond, or is already writable".to_owned());
     };
     if probe.began() < since {
-        return Err("it has not been looked at since".to_owned());
+        return Err("the primary has not been probed since it became read-only".to_owned());
     }
     if let Some(channel) = probe.channels.iter().chain(probe.outside.active()).next() {
         let source = channel.source.as_ref().map_or_else(|| "another server".to_owned(), ToString::to_string);
-        return Err(format!("it replicates from {source}"));
+        return Err(format!("the primary replicates from {source}"));
     }
     match probe.identity.version.flavor {
-        Flavor::MariaDb => return Err("positions of MariaDB do not tell what others have".to_owned()),
+        Flavor::MariaDb => {
+            return Err("MariaDB GTID positions cannot prove that the primary has every transaction".to_owned());
+        }
         Flavor::MySql if probe.settings.gtid_mode != GtidMode::On => {
-            return Err("without GTIDs nobody can tell whether others have more".to_owned());
+            return Err(
+                "transactions cannot be compared with the replicas without GTIDs (gtid_mode is not ON)".to_owned()
+            );
         }
         Flavor::MySql => {}
     }
@@ -148,14 +160,17 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
             continue;
         };
         check_other_server(snapshot, (primary, probe), addr, other)?;
-        evidence.push(Evidence::new(addr, other.at, "has nothing that the primary lacks"));
+        evidence.push(Evidence::new(addr, other.at, "has no transactions that the primary lacks"));
         answering.insert(addr, other);
     }
     let durability = Durability::found(snapshot, primary);
     let quorum = vouching(snapshot, answering.keys().copied());
     let enough = durability.lossless && durability.fenced_by(quorum.into_iter());
     if !silent.is_empty() && !enough {
-        return Err(format!("{} may have more than it", silent.join(", ")));
+        return Err(format!(
+            "no usable probe of {}, which may have transactions that the primary lacks",
+            silent.join(", ")
+        ));
     }
     // Count only direct replicas of the primary. Exclude those with a stopped channel to another server, which this
     // recovery does not start.
@@ -175,16 +190,16 @@ fn check_other_server(
     other: &Observation,
 ) -> Result<(), String> {
     if other.settings.writable() {
-        return Err(format!("{addr} accepts writes"));
+        return Err(format!("another server, {addr}, is writable"));
     }
     for channel in other.channels.iter().filter(|channel| channel.receiver != Receiver::Stopped) {
         let source = snapshot.source_of(channel);
         if !source.is_some_and(|source| snapshot.leads_to(source, primary)) {
-            return Err(format!("{addr} replicates from elsewhere"));
+            return Err(format!("{addr} replicates from a source that does not lead to the primary"));
         }
     }
     let lacking = other.total().subtract(&probe.executed);
-    if lacking.is_empty() { Ok(()) } else { Err(format!("{addr} has transactions that it lacks ({lacking})")) }
+    if lacking.is_empty() { Ok(()) } else { Err(format!("{addr} has transactions that the primary lacks ({lacking})")) }
 }
 
 /// Checks that enough semi-sync replicas respond for a commit on the primary to complete, and that commits would still
@@ -199,7 +214,10 @@ fn check_commits_can_complete(
     let kept = kept(snapshot, policy, primary);
     let persisted = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_some() && durability.wait_count == 0);
     if let Some(other) = persisted.filter(|_| kept.is_none()) {
-        return Err(format!("its commits would wait for no replica: status.semiSync is about {}", other.source));
+        return Err(format!(
+            "commits would not wait for semi-sync ACKs, because status.semiSync is for another source, {}",
+            other.source
+        ));
     }
     let (needs, have) = match kept {
         Some(kept) => (kept.acks, kept.ackers.iter().filter(|addr| answering.contains_key(addr)).count()),
@@ -211,7 +229,10 @@ fn check_commits_can_complete(
             let now = source.filter(|source| source.enabled).map_or(0, |source| source.wait_count);
             if durability.wait_count > now {
                 let before = durability.wait_count;
-                return Err(format!("its commits waited for replicas before it closed ({before}), now for {now}"));
+                return Err(format!(
+                    "commits waited for {before} semi-sync ACKs before the primary became read-only, but would now \
+                     wait for {now}; restore the semi-sync source settings"
+                ));
             }
             (now, answering.iter().filter(sends_acks).count())
         }
@@ -220,7 +241,7 @@ fn check_commits_can_complete(
     if have >= needs {
         return Ok(());
     }
-    Err(format!("a commit would wait for {needs} replicas, and {have} answer that acknowledge"))
+    Err(format!("commits would hang: they need ACKs from {needs} semi-sync replicas, and only {have} respond"))
 }
 
 /// Returns the persisted semi-sync membership of `primary`, if Baton manages semi-sync. The ACK count is the higher of
@@ -294,13 +315,16 @@ mod tests {
     fn up_to_date_primary_is_made_writable_once_per_cooldown() {
         assert!(is_due(decide_after_restart(&[], |_, _| {})));
         let done = |acknowledged| reopened(Phase::Succeeded, 60_000, acknowledged);
-        assert!(reason(decide_after_restart(&[done(false)], |_, _| {})).contains("shop-3 tried that not long ago"));
+        assert!(
+            reason(decide_after_restart(&[done(false)], |_, _| {}))
+                .contains("shop-3 recently tried to make the primary writable")
+        );
         assert!(is_due(decide_after_restart(&[done(true)], |_, _| {})));
         let failed = |age_ms| reopened(Phase::Failed, age_ms, false);
         assert!(reason(decide_after_restart(&[failed(10)], |_, _| {})).contains("shop-3 has just failed"));
         assert!(is_due(decide_after_restart(&[failed(60_000)], |_, _| {})));
         let often = [failed(40_000), failed(80_000), failed(120_000)];
-        assert!(reason(decide_after_restart(&often, |_, _| {})).contains("tried that not long ago"));
+        assert!(reason(decide_after_restart(&often, |_, _| {})).contains("started a cooldown"));
     }
 
     #[test]
@@ -314,25 +338,31 @@ mod tests {
             let snapshot = cluster.look();
             super::find(&snapshot, &policy, &analyse(&snapshot, &policy), past, asked)
         };
-        assert_eq!(find(&mut cluster, &[], false), None, "not for long yet");
+        assert_eq!(find(&mut cluster, &[], false), None, "the primary has only just become read-only");
         assert!(is_due(find(&mut cluster, &[], true)));
-        assert!(is_due(find(&mut cluster, &[reopened(Phase::Succeeded, 10, false)], true)), "it was closed again");
+        assert!(
+            is_due(find(&mut cluster, &[reopened(Phase::Succeeded, 10, false)], true)),
+            "the primary became read-only again"
+        );
         let failed = reopened(Phase::Failed, 10, false);
         assert!(reason(find(&mut cluster, &[failed], true)).contains("shop-3 has just failed"));
         cluster.server("r1").observation.channels[0].received = transactions(1, 101);
-        assert!(reason(find(&mut cluster, &[], true)).contains("r1:3306 has transactions that it lacks"));
+        assert!(reason(find(&mut cluster, &[], true)).contains("r1:3306 has transactions that the primary lacks"));
     }
 
     #[test]
     fn spec_setting_that_keeps_the_primary_read_only_is_reported() {
         let text = reason(decide_after_restart(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
-        assert_eq!(text, "not made writable: failover.readOnlyPrimary is DetectOnly");
+        assert_eq!(text, "primary stays read-only:  failover.readOnlyPrimary is DetectOnly");
         let text = reason(decide_after_restart(&[], |_, policy| policy.paused = true));
-        assert_eq!(text, "not made writable: the cluster is paused");
+        assert_eq!(text, "primary stays read-only:  the cluster is paused (spec.paused)");
         let under = |_: &mut Cluster, policy: &mut Policy| {
             policy.maintenance.insert(addr("p"));
         };
-        assert_eq!(reason(decide_after_restart(&[], under)), "not made writable: it is under maintenance");
+        assert_eq!(
+            reason(decide_after_restart(&[], under)),
+            "primary stays read-only:  the server is under maintenance (spec.maintenance)"
+        );
     }
 
     #[test]
@@ -340,7 +370,7 @@ mod tests {
         let more = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("r1").observation.channels[0].received = transactions(1, 101);
         };
-        assert!(reason(decide_after_restart(&[], more)).contains("r1:3306 has transactions that it lacks"));
+        assert!(reason(decide_after_restart(&[], more)).contains("r1:3306 has transactions that the primary lacks"));
         let from_primary = |cluster: &mut Cluster, _: &mut Policy| {
             let channel = cluster.server("r1").observation.channels[0].clone();
             let channel = Channel { source: Some(addr("elsewhere")), source_uuid: None, ..channel };
@@ -351,7 +381,7 @@ mod tests {
             let settings = &mut cluster.server("r2").observation.settings;
             (settings.read_only, settings.super_read_only) = (false, false);
         };
-        assert!(reason(decide_after_restart(&[], other)).contains("r2:3306 accepts writes"));
+        assert!(reason(decide_after_restart(&[], other)).contains("r2:3306, is writable"));
         let no_gtids = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("p").observation.settings.gtid_mode = GtidMode::Off;
         };
@@ -360,12 +390,18 @@ mod tests {
             policy.rebuilding.insert(addr("r2"));
         };
         let message = reason(decide_after_restart(&[], rebuilt));
-        assert!(message.contains("r2:3306 may have more than it"), "what a copy has proves nothing: {message}");
+        assert!(
+            message.contains("no usable probe of r2:3306"),
+            "a server that is being rebuilt proves nothing: {message}"
+        );
         let elsewhere = |cluster: &mut Cluster, _: &mut Policy| {
             let channel = &mut cluster.server("r2").observation.channels[0];
             (channel.source, channel.source_uuid) = (Some(addr("elsewhere")), None);
         };
-        assert!(reason(decide_after_restart(&[], elsewhere)).contains("r2:3306 replicates from elsewhere"));
+        assert!(
+            reason(decide_after_restart(&[], elsewhere))
+                .contains("r2:3306 replicates from a source that does not lead to the primary")
+        );
     }
 
     /// With one required ACK, either replica may have sent it, so both must respond. With two required ACKs, one
@@ -373,28 +409,31 @@ mod tests {
     #[test]
     fn quorum_of_semi_sync_replicas_must_respond() {
         let unreachable = |cluster: &mut Cluster, _: &mut Policy| cluster.fail("r2", FailureKind::Refused);
-        assert_eq!(reason(decide_after_restart(&[], unreachable)), "not made writable: r2:3306 may have more than it");
+        assert_eq!(
+            reason(decide_after_restart(&[], unreachable)),
+            "primary stays read-only: no usable probe of r2:3306, which may have transactions that the primary lacks"
+        );
         assert!(
             reason(decide_after_restart_with(2, 2, &[], unreachable))
-                .contains("a commit would wait for 2 replicas, and 1 answer")
+                .contains("need ACKs from 2 semi-sync replicas, and only 1 respond")
         );
         assert!(is_due(decide_after_restart_with(2, 3, &[], unreachable)));
         let asynchronous = |cluster: &mut Cluster, policy: &mut Policy| {
             cluster.server("p").observation.semi_sync.source = None;
             unreachable(cluster, policy);
         };
-        assert!(reason(decide_after_restart_with(1, 2, &[], asynchronous)).contains("r2:3306 may have more"));
+        assert!(reason(decide_after_restart_with(1, 2, &[], asynchronous)).contains("no usable probe of r2:3306"));
         let no_semi_sync = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("p").observation.semi_sync.source.as_mut().unwrap().enabled = false;
         };
         assert!(
             reason(decide_after_restart(&[], no_semi_sync))
-                .contains("its commits waited for replicas before it closed")
+                .contains("semi-sync ACKs before the primary became read-only")
         );
         let stale_probe = |cluster: &mut Cluster, _: &mut Policy| cluster.server("r1").looked_at = false;
         assert!(
-            reason(decide_after_restart(&[], stale_probe)).contains("r1:3306 may have more"),
-            "looked at before it closed"
+            reason(decide_after_restart(&[], stale_probe)).contains("no usable probe of r1:3306"),
+            "the probe predates the change to read-only"
         );
     }
 

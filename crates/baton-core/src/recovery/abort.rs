@@ -33,7 +33,12 @@ impl Machine {
         if !self.chosen_servers_unwritten() && holds(Rule::OpenedStays) {
             let members = &self.members;
             self.selection.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.link.stopped));
-            self.mark_blocked(&format!("{reason}; a server that was chosen before may have been written to"), effects);
+            self.mark_blocked(
+                &format!(
+                    "{reason}; cannot roll back, because a server that was being promoted may have accepted writes"
+                ),
+                effects,
+            );
             if gate.now >= self.clock.retry_at {
                 // Stop any replica that responds again, so that it can be chosen.
                 self.stop_receivers(gate, effects);
@@ -206,7 +211,7 @@ impl Machine {
         let left: Vec<_> = left.map(|(addr, _)| addr.to_string()).collect();
         if !left.is_empty() {
             let servers = left.join(", ");
-            let left = format!("receivers may still be stopped on {servers}");
+            let left = format!("the receiver thread may still be stopped on {servers}; check SHOW REPLICA STATUS");
             let before = std::mem::take(&mut self.record.message);
             self.record.message = if before.is_empty() { left } else { format!("{before}; {left}") };
         }

@@ -32,7 +32,7 @@ impl Machine {
             return true;
         }
         if patience_ms.is_some_and(|patience_ms| gate.now.since_ms(self.clock.stage_since) >= patience_ms) {
-            self.reject_new_primary(gate, &format!("it took too long to get from {from} what it lacks"));
+            self.reject_new_primary(gate, &format!("timed out fetching missing transactions from {from}"));
             return false;
         }
         if self.members.get(&from).is_some_and(|member| member.failures >= FAILURES_MAX) {
@@ -47,7 +47,8 @@ impl Machine {
             return false;
         }
         if self.record.message.is_empty() {
-            self.record.message = format!("{new_primary} gets from {from} what it lacks");
+            self.record.message =
+                format!("{new_primary} is fetching missing transactions from {from} before its promotion");
             effects.push(Effect::Save);
         }
         // Both servers must apply their relay logs first. The source can serve only what it has applied, and repointing

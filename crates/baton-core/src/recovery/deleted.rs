@@ -79,7 +79,7 @@ mod tests {
             (chosen.link.stopped, chosen.changes.maybe_writable) = (true, false);
             let probe = chosen.probe.as_mut().unwrap();
             probe.executed = probe.executed.union(&transactions(2, last));
-            assert_eq!(next.left_halfway(), last > 0, "{last} transactions of its own");
+            assert_eq!(next.left_halfway(), last > 0, "{last} transactions originated on r1");
         }
     }
 }

@@ -56,7 +56,7 @@ impl Machine {
         };
         let result = match result {
             Ok(probe) if *server == self.record.old_primary && !self.record.is_old(&probe) => {
-                let reason = "another server has its address by now".to_owned();
+                let reason = "a server with a different server_uuid now has this address".to_owned();
                 Err(ActionError::Precondition { server: server.clone(), reason })
             }
             result => result,

@@ -188,7 +188,12 @@ impl Machine {
             return;
         }
         if self.forced.is_none() && self.failover_is_unnecessary() && !self.epoch_write_is_waiting(gate.now) {
-            self.abort(Phase::Failed, "the old primary answers again".to_owned(), gate, effects);
+            self.abort(
+                Phase::Failed,
+                "failover aborted: the old primary is writable again with all its transactions".to_owned(),
+                gate,
+                effects,
+            );
             return;
         }
         if !self.advance_forced_fencing(gate, effects) {
@@ -212,7 +217,8 @@ impl Machine {
             }
         } else if !waiting && gate.now >= self.clock.retry_at {
             if waited && self.old_can_remain_primary(gate.now) {
-                let reason = "the old primary is back with everything, and too few replicas are left to replace it";
+                let reason = "the old primary is back with all its transactions and stays the primary, because too few \
+                              replicas respond for a safe failover";
                 self.abort(Phase::Failed, reason.to_owned(), gate, effects);
                 return;
             }
@@ -234,15 +240,20 @@ impl Machine {
         let needs = self.durability.fence_needs().max(1);
         let lost = stopped.saturating_sub(self.quorum_members().len());
         let reason = match self.unfenced_candidate() {
-            Some(open) => format!("{open} was to become the primary and may accept writes: it must answer"),
-            None if lost > 0 => format!(
-                "of the {needs} replicas that must be stopped to fence the old primary {stopped} answer, and \
-                 {lost} of them lost data: what those acknowledged may be nowhere else"
+            Some(open) => format!(
+                "{open} was being promoted and may be writable; no other server can be promoted until it responds"
             ),
-            None => format!("{stopped} of the {needs} replicas that must be stopped to fence the old primary answer"),
+            None if lost > 0 => format!(
+                "fencing the old primary requires stopping replication on {needs} replicas; {stopped} are stopped, but \
+                 {lost} of them lost data, so confirmed writes may be missing"
+            ),
+            None => format!(
+                "{stopped} of the {needs} replicas needed to fence the old primary have stopped replicating; bring the \
+                 others back, or declare them lost with `kubectl baton failover --gone`"
+            ),
         };
         let reason = match self.old_lost_transactions() {
-            true => format!("{reason}; {} is back and lacks transactions that it had", self.record.old_primary),
+            true => format!("{reason}; old primary {} is back but has lost transactions", self.record.old_primary),
             false => reason,
         };
         if gate.now.since_ms(self.clock.stage_since) >= ACTION_MS {

@@ -114,7 +114,7 @@ impl Machine {
         let Some(forced) = &mut self.forced else { return };
         forced.hangs = hangs;
         if hangs && self.record.evidence.is_empty() {
-            let saw = "commits hang: it is fenced at once, and not asked to refuse writes first".to_owned();
+            let saw = "commits hang, so the server is fenced immediately, without setting read_only first".to_owned();
             self.record.evidence.push(Evidence { server: old.clone(), saw, at_ms: 0 });
         }
     }
@@ -262,11 +262,11 @@ impl Machine {
     fn describe_unproven_fence(&self) -> String {
         let (old, stopped) = (&self.record.old_primary, self.stopped_replicas());
         let why = match self.forced.as_ref().and_then(|forced| forced.error.as_ref()) {
-            Some(error) => format!("fencing it failed: {error}"),
-            None => "it does not answer".to_owned(),
+            Some(error) => format!("fencing failed: {error}"),
+            None => "no response".to_owned(),
         };
         if stopped.is_empty() {
-            return format!("no replica answers, and {old} was not fenced: {why}");
+            return format!("no replica responds, and old primary {old} is not fenced ({why})");
         }
         let dead = self.forced.as_ref().is_some_and(|forced| forced.dead);
         match self.durability.fence_needs() {
@@ -274,12 +274,17 @@ impl Machine {
                 let acked = |addr: &&&ServerAddr| self.durability.ackers.contains(**addr);
                 let stopped = self.quorum_members().iter().filter(acked).count();
                 format!(
-                    "{stopped} of the {needs} replicas answer that must be stopped: {old} may have acknowledged more"
+                    "{stopped} of the {needs} replicas needed to fence {old} have stopped replicating; the others may \
+                     have confirmed writes that a failover would lose"
                 )
             }
-            0 => format!("{old} could still accept writes: {why}, and its commits wait for no acknowledgement"),
+            0 => format!(
+                "old primary {old} could still accept writes ({why}), and stopping the replicas cannot fence it \
+                 because its commits need no semi-sync ACK"
+            ),
             needs => format!(
-                "{old} could still accept writes: {why}, and {} of the {needs} replicas that must be stopped are",
+                "old primary {old} could still accept writes ({why}), and {} of the {needs} replicas needed to fence \
+                 it have stopped replicating",
                 stopped.len()
             ),
         }

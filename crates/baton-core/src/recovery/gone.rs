@@ -22,7 +22,7 @@ impl Machine {
         self.record.unknown_ackers = self.durability.unknown_ackers;
         self.record.lossless = self.durability.lossless;
         let at_ms = i64::try_from(snapshot.at.since_ms(self.clock.first_sign)).unwrap_or(i64::MAX);
-        let saw = "is gone for good, as a person vouches".to_owned();
+        let saw = "declared permanently lost by the user (spec.goneServers)".to_owned();
         let declared_gone = |server: &ServerAddr| Evidence { server: server.clone(), saw: saw.clone(), at_ms };
         self.record.evidence.extend(gone.iter().map(declared_gone));
         self.policy = policy.clone();

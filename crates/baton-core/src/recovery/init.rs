@@ -276,9 +276,9 @@ mod tests {
         let of = |cluster: &Cluster| server_uuid(&cluster.snapshot, &addr("p"));
         assert_eq!(of(&cluster), Some(uuid(1)));
         cluster.snapshot.servers.get_mut(&addr("p")).unwrap().last = None;
-        assert_eq!(of(&cluster), Some(uuid(1)), "its replicas name it");
+        assert_eq!(of(&cluster), Some(uuid(1)), "the replicas report the UUID");
         let replica = cluster.snapshot.servers.get_mut(&addr("r2")).unwrap();
         replica.last.as_mut().unwrap().channels[0].source_uuid = Some(uuid(9));
-        assert_eq!(of(&cluster), None, "they do not agree");
+        assert_eq!(of(&cluster), None, "the replicas report different UUIDs");
     }
 }

@@ -233,7 +233,8 @@ impl Member {
                 // because its deadline has passed.
                 self.changes.maybe_writable &= probe.settings.writable();
                 if !self.link.stopped {
-                    let message = "its receivers are started again by somebody else".to_owned();
+                    let message =
+                        "another client restarted the receiver thread after STOP REPLICA IO_THREAD".to_owned();
                     self.error = Some(LastError { message, server_down: false });
                 }
             }

@@ -95,7 +95,7 @@ impl Machine {
             if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS && self.has_substitute(new_primary) {
                 // The server is alive and would get stuck again, so it gets no second chance.
                 self.members.entry(new_primary.clone()).and_modify(|member| member.last_chance = true);
-                self.reject_new_primary(gate, "it makes no progress with what it received");
+                self.reject_new_primary(gate, "the applier thread makes no progress on the relay log");
                 return None;
             }
             if let Some(step) = self.drain(new_primary, gate).filter(|_| holds(Rule::DrainFirst)) {
@@ -191,8 +191,8 @@ impl Machine {
     fn report_stuck_applier(&mut self, server: &ServerAddr, gate: Gate) {
         let chosen = self.record.new_primary.as_ref() == Some(server);
         let lock = self.members.get(server).and_then(|member| member.probe.as_ref()?.setup.lock);
-        let cause = lock.map_or_else(|| "no progress".to_owned(), |lock| lock.to_string());
-        let message = format!("waiting for {server} to apply what it received: {cause}");
+        let cause = lock.map_or_else(|| "the applier thread makes no progress".to_owned(), |lock| lock.to_string());
+        let message = format!("waiting for {server} to apply its relay log: {cause}");
         if self.record.message != message && (chosen || self.record.message.is_empty()) {
             self.record.message = message;
             if chosen {
@@ -251,7 +251,7 @@ impl Machine {
                 .as_ref()
                 .and_then(|new_primary| self.applier_error(self.members.get(new_primary)?))
         {
-            self.reject_new_primary(gate, &format!("its applier stopped with error {code}"));
+            self.reject_new_primary(gate, &format!("the applier stopped with error {code}"));
         }
     }
 
@@ -270,7 +270,7 @@ impl Machine {
             // Persist only the first error. Later ones differ only in their timing.
             self.persisted.retry_at.get_or_insert(gate.now);
         }
-        self.record.message = format!("promotion of {new_primary}: {error}");
+        self.record.message = format!("failed to promote {new_primary}: {error}");
         let failures = self.members.get(&new_primary).map_or(0, |member| member.failures);
         // A failed epoch write usually lacks semi-sync replicas, and an unanswered `Unfence` may have been applied.
         // Neither justifies making another server writable.
@@ -296,7 +296,7 @@ impl Machine {
     /// Excludes the chosen server and returns to the fencing stage.
     pub(super) fn reject_new_primary(&mut self, gate: Gate, reason: &str) {
         if let Some(new_primary) = self.record.new_primary.clone() {
-            self.selection.rejected.insert(new_primary, format!("it failed while it was promoted: {reason}"));
+            self.selection.rejected.insert(new_primary, format!("promotion failed: {reason}"));
         }
         self.return_to_fencing(gate);
         self.members.values_mut().for_each(Member::reset_link);

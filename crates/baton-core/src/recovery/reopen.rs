@@ -186,9 +186,11 @@ impl Machine {
         let lacking = primary.map(|primary| waits(primary, probe.total().subtract(&primary.executed)));
         let lacking = lacking.unwrap_or_default();
         let objection = match *server == self.record.old_primary {
-            true => (!probe.channels.is_empty()).then(|| "it is a replica by now".to_owned()),
-            false if probe.settings.writable() => Some(format!("{server} accepts writes by now")),
-            false => (!lacking.is_empty()).then(|| format!("{server} has transactions that it lacks ({lacking})")),
+            true => (!probe.channels.is_empty()).then(|| "the primary has been reconfigured as a replica".to_owned()),
+            false if probe.settings.writable() => Some(format!("another server, {server}, has become writable")),
+            false => {
+                (!lacking.is_empty()).then(|| format!("{server} has transactions that the primary lacks ({lacking})"))
+            }
         };
         self.reopen.objection = self.reopen.objection.take().or(objection);
     }
@@ -202,8 +204,10 @@ impl Machine {
         let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
         let died = dead && (self.forced.is_none() || self.record.cause.hands_over());
         if gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS || died {
-            let error = reopen.error.unwrap_or_else(|| "it does not answer".to_owned());
-            let left = format!("{old} may be left fenced: {error}");
+            let error = reopen.error.unwrap_or_else(|| "no response".to_owned());
+            let left = format!(
+                "failed to make {old} writable again, so super_read_only and offline_mode may still be on: {error}"
+            );
             let begun = std::mem::take(&mut self.record.message);
             self.record.message = if begun.is_empty() { left } else { format!("{begun}; {left}") };
             self.enter_restoring(Phase::Failed, gate, effects);
@@ -350,8 +354,8 @@ mod tests {
             machine.check_objection(&addr("r1"), &probe);
             machine.reopen.objection.is_some()
         };
-        assert!(objects(false, 1, 101) && !objects(true, 1, 101), "the primary's own");
-        assert!(objects(true, 3, 1), "another one's");
-        assert!(!objects(false, 1, 100), "nothing more");
+        assert!(objects(false, 1, 101) && !objects(true, 1, 101), "a transaction that originated on the primary");
+        assert!(objects(true, 3, 1), "a transaction from another server");
+        assert!(!objects(false, 1, 100), "no additional transaction");
     }
 }

@@ -87,7 +87,7 @@ impl Machine {
         let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
         let (probe, have) = (member.probe.as_ref()?, new_primary.total().union(promoted));
         let blank = (member.in_maintenance && probe.blank(promoted))
-            .then(|| "it is under maintenance, and has no GTIDs".to_owned());
+            .then(|| "under maintenance with an empty gtid_executed".to_owned());
         candidate::cannot_follow(probe, new_primary, &have).or(blank)
     }
 
@@ -147,7 +147,7 @@ mod tests {
             (0..2).for_each(|_| machine.carry_pending(&last, &snapshot));
             assert_eq!(machine.record().pending_replicas, pending);
             let next = Machine::resume(machine.record().clone(), &snapshot, &policy(), "b", (snapshot.at, 0));
-            assert!(!next.members.contains_key(&addr("late")), "it is no candidate, and nobody waits for it");
+            assert!(!next.members.contains_key(&addr("late")), "a pending replica takes no part in the failover");
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
             let due = housekeeping::due(&cluster.snapshot, &policy(), Some(&last));
             let repoint = Action::Repoint { source: addr("p"), semi_sync: None };
             let found = due.iter().any(|duty| duty.server == addr("late") && duty.action == repoint);
-            assert_eq!(found, moved, "{of_p} of the reign, pending: {pending}: {due:?}");
+            assert_eq!(found, moved, "{of_p} transactions of the last epoch, pending: {pending}: {due:?}");
         }
     }
 }

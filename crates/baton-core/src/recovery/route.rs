@@ -91,7 +91,7 @@ impl Machine {
                 self.enter_completing(gate, effects);
             }
             (Some(_), Err(reason)) => {
-                self.record.message = format!("routing: {reason}");
+                self.record.message = format!("failed to update routing to the new primary: {reason}");
                 self.routing.retry_at = gate.now.plus_ms(RETRY_MS);
             }
         }

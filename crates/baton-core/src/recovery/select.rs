@@ -32,7 +32,7 @@ const STOP_MS: u64 = 3000;
 /// Maximum length of a GTID set quoted in a message, in bytes. For a longer set, the message gives the number of
 /// transactions.
 const QUOTED_SET_LEN_MAX: usize = 1000;
-const FILTERED_REASON: &str = "its replication is filtered, and it sends no semi-sync ACKs";
+const FILTERED_REASON: &str = "replication is filtered, and the replica sends no semi-sync ACKs";
 
 /// State that candidate selection keeps between attempts.
 #[derive(Debug, Clone, Default)]
@@ -56,8 +56,7 @@ impl Machine {
     pub(super) fn select_candidate(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         self.record.phase = Phase::Choosing;
         let replicas = self.stopped_replicas();
-        let unreachable =
-            |member: &Member| member.error_message().unwrap_or_else(|| "it did not answer in time".to_owned());
+        let unreachable = |member: &Member| member.error_message().unwrap_or_else(|| "no response in time".to_owned());
         let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
         let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
         let probe = self.chosen_servers().filter_map(|addr| self.members.get(addr)?.probe.as_ref());
@@ -205,11 +204,13 @@ impl Machine {
             sets.fold(GtidSet::default(), |all, set| all.union(&set))
         };
         let all = sets(Observation::total, false);
-        let (missing, where_not) = match why {
-            NoCandidate::WouldLose(_) => (all.subtract(&sets(Observation::total, true)), "on no server that can be"),
+        let (missing, label) = match why {
+            NoCandidate::WouldLose(_) => {
+                (all.subtract(&sets(Observation::total, true)), "transactions missing on every promotable replica")
+            }
             NoCandidate::NobodyEligible => (
                 all.subtract(&sets(|probe| probe.executed.clone(), false)),
-                "in relay logs alone, of servers that cannot be",
+                "unapplied transactions in the relay logs of excluded replicas",
             ),
             _ => return String::new(),
         };
@@ -218,7 +219,7 @@ impl Machine {
         }
         let named = missing.to_string();
         let named = if named.len() <= QUOTED_SET_LEN_MAX { named } else { format!("{} transactions", missing.count()) };
-        format!("; {where_not} promoted: {named}")
+        format!("; {label}: {named}")
     }
 
     /// Checks whether to keep waiting for a replica's receiver to stop, which can take a second or two. Applies only if
@@ -259,7 +260,7 @@ impl Machine {
         if self.any_still_stopping(gate) {
             self.retry_stop_receivers(gate, effects);
         } else if self.forced.is_some() {
-            let reason = "too few replicas are left to acknowledge what the new primary commits";
+            let reason = "too few semi-sync replicas remain, so commits on a new primary would hang";
             self.abort(Phase::Refused, reason.to_owned(), gate, effects);
         } else {
             self.wait_for_semi_sync_replicas(gate, effects);
@@ -272,15 +273,18 @@ impl Machine {
     fn wait_for_semi_sync_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let back = self.old_read_only_and_complete(gate.now);
         if back.is_some_and(|old| self.will_be_reopened(old)) || self.old_can_remain_primary(gate.now) {
-            let reason = "the old primary is back, and too few replicas are left to acknowledge for another";
+            let reason = "the old primary is back and stays the primary, because too few semi-sync replicas remain \
+                          for a new one";
             self.abort(Phase::Failed, reason.to_owned(), gate, effects);
             return;
         }
-        let mut reason = "too few replicas are left to acknowledge what a new primary commits".to_owned();
+        let mut reason = "too few semi-sync replicas remain for a new primary to commit".to_owned();
         if back.is_some() {
             let old = &self.record.old_primary;
-            reason =
-                format!("{reason}; {old} is back, lacks nothing and refuses writes: open it, or wait for a replica");
+            reason = format!(
+                "{reason}; old primary {old} is back, read-only and has every transaction: make it writable, or bring \
+                 a replica back"
+            );
         }
         if self.old.writable.is_some() && self.chosen_servers().next().is_some() {
             self.fence_old(gate, effects);
@@ -313,6 +317,6 @@ impl Machine {
 }
 
 fn replaced_choice_step(server: ServerAddr, started_ms: u64) -> StepRecord {
-    let outcome = Outcome::Failed("another server was chosen after it".to_owned());
+    let outcome = Outcome::Failed("promotion abandoned in favor of another server".to_owned());
     StepRecord { step: Recovery::LEFT.to_owned(), server, started_ms, took_ms: 0, outcome }
 }

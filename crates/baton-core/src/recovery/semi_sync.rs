@@ -172,7 +172,11 @@ mod tests {
         let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", Mono(0));
         assert_eq!(machine.durability.fence_needs(), 2);
         machine.count_joining(&[(addr("r3"), true), (addr("r4"), false), (addr("p"), true)].into(), &snapshot);
-        assert_eq!((machine.durability.fence_needs(), machine.members.len()), (3, 4), "`r4` is told not to");
-        assert_eq!(machine.record().durability(), machine.durability, "whoever takes over counts it, too");
+        assert_eq!(
+            (machine.durability.fence_needs(), machine.members.len()),
+            (3, 4),
+            "`r4` is repointed with semi-sync off"
+        );
+        assert_eq!(machine.record().durability(), machine.durability, "the next executor counts `r3` too");
     }
 }

@@ -103,7 +103,10 @@ impl Machine {
     fn probe_chosen(&mut self, chosen: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
         let silent = self.members.get(chosen).is_some_and(|member| member.error.is_some());
         if silent {
-            self.mark_blocked(&format!("{chosen} was to become the primary: it must answer"), effects);
+            self.mark_blocked(
+                &format!("waiting for {chosen} to respond, because the interrupted switchover may have promoted it"),
+                effects,
+            );
         }
         if gate.now >= self.clock.retry_at {
             self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
@@ -121,7 +124,7 @@ impl Machine {
                 let serves = self.old.writable.is_some();
                 // The previous executor may have made it read-only, in which case an abort must make it writable again.
                 forced.touched |= forced.resumed && !serves;
-                serves.then(|| "leadership changed before the new primary accepted writes".to_owned())
+                serves.then(|| "the operator's leader changed before the new primary became writable".to_owned())
             }
             Err(error) => Some(error.to_string()),
         };
@@ -283,7 +286,7 @@ impl Machine {
         }
         let (old, limit_ms) = (&self.record.old_primary, switchover.max_block_ms);
         if self.old.down && !forced.dead {
-            return Some(format!("{old} is gone"));
+            return Some(format!("primary {old} is down, or another server has its address"));
         }
         if let Some(error) = forced.error.as_ref().filter(|_| forced.old_may_accept_writes()) {
             return Some(error.clone());
@@ -294,19 +297,17 @@ impl Machine {
             return Some(error);
         }
         if forced.write_stop == WriteStop::Preparing && gate.now.since_ms(self.clock.stage_since) >= CATCH_UP_MS {
-            return Some(
-                "the new primary does not catch up; the old one has not been asked to refuse writes".to_owned(),
-            );
+            return Some("the candidate did not catch up with the primary in time; writes were not blocked".to_owned());
         }
         if forced.blocked_since.is_some() && gate.remaining_ms() < UNBLOCK_LEAD_MS {
-            return Some("leadership could not be renewed while nobody could write".to_owned());
+            return Some("the operator failed to renew its leader Lease while writes were blocked".to_owned());
         }
         let too_long = forced.blocked_since.is_some_and(|since| gate.now.since_ms(since) >= limit_ms);
         let waits = match &forced.write_stop {
-            WriteStop::Preparing | WriteStop::Requested => format!("{old} still accepts writes"),
-            WriteStop::Draining(..) => "the new primary still lacked some of its transactions".to_owned(),
-            WriteStop::Finished => "the new primary was not ready".to_owned(),
+            WriteStop::Preparing | WriteStop::Requested => format!("{old} had not become read-only"),
+            WriteStop::Draining(..) => "the candidate had not received all transactions".to_owned(),
+            WriteStop::Finished => "the candidate's promotion had not finished".to_owned(),
         };
-        too_long.then(|| format!("nobody could write for {limit_ms} ms, and {waits}"))
+        too_long.then(|| format!("writes were blocked for the maximum of {limit_ms} ms, and {waits}"))
     }
 }

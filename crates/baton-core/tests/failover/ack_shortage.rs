@@ -18,7 +18,7 @@ use super::{
     servers::{Server, addr, policy, trx, without},
 };
 
-const REASON: &str = "blocked: too few replicas are left to acknowledge what a new primary commits";
+const REASON: &str = "blocked: too few semi-sync replicas remain for a new primary to commit";
 
 /// Starts a failover that blocks because its only candidate is the only semi-sync replica. That replica is stopped, and
 /// gets neither a promotion lock nor an epoch row.
@@ -29,7 +29,7 @@ fn waiting(read_only: Mode) -> (World, Machine) {
     let mut policy = policy(3);
     policy.failover.read_only = read_only;
     let mut machine = world.machine(&policy);
-    assert!(!world.run(&mut machine, 300, |_| 0), "without an acker nobody becomes writable");
+    assert!(!world.run(&mut machine, 300, |_| 0), "no server becomes writable without a semi-sync replica");
     let record = world.persisted.as_ref().unwrap();
     assert_eq!((record.message.as_str(), &record.new_primary), (REASON, &None));
     let untouched = |server: &Server| server.claimed.is_none() && !server.source_side;
@@ -95,7 +95,10 @@ fn old_primary_that_needs_manual_action_is_named_in_the_message() {
     back(&mut world, 11);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     let message = &machine.record().message;
-    assert!(message.starts_with(REASON) && message.contains("10.0.0.1:3306 is back, lacks nothing"), "{message}");
+    assert!(
+        message.starts_with(REASON) && message.contains("10.0.0.1:3306 is back, read-only and has every transaction"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -103,7 +106,7 @@ fn old_primary_that_lost_transactions_does_not_stay_the_primary() {
     let (mut world, mut machine) = waiting(Mode::Automatic);
     back(&mut world, 9);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
-    assert!(!world.servers[&addr(1)].receiver, "it would get back less than was acknowledged");
+    assert!(!world.servers[&addr(1)].receiver, "the old primary lacks confirmed writes");
 }
 
 /// Commits need two ACKs from three replicas, and one replica is down. The choice is made when it returns.

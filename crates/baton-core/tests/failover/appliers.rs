@@ -58,11 +58,11 @@ fn refusal_names_transactions_held_only_by_broken_appliers() {
     let named = |first: u64| trx(0, 10).subtract(&trx(0, first)).to_string();
     let message = refusal_without_candidate(None);
     assert!(
-        message.ends_with(&format!("in relay logs alone, of servers that cannot be promoted: {}", named(5))),
+        message.ends_with(&format!("unapplied transactions in the relay logs of excluded replicas: {}", named(5))),
         "{message}"
     );
     let message = refusal_without_candidate(Some(Server::replica(3, 6, 8)));
-    assert!(message.ends_with(&format!("on no server that can be promoted: {}", named(8))), "{message}");
+    assert!(message.ends_with(&format!("transactions missing on every promotable replica: {}", named(8))), "{message}");
 }
 
 /// Builds a cluster in which the applier of the preferred replica 1 runs without progress. Replicas 2 and 3 have
@@ -93,7 +93,7 @@ fn hung_applier_is_replaced_by_an_equal_replica_with_less_to_apply() {
     let writable = record.timings.writable.unwrap();
     assert!((10_000..12_000).contains(&writable), "{writable} ms");
     let hung = record.candidates.iter().find(|candidate| candidate.server == addr(1)).unwrap();
-    assert!(hung.reason.contains("it makes no progress"), "{}", hung.reason);
+    assert!(hung.reason.contains("the applier thread makes no progress"), "{}", hung.reason);
     assert!(world.servers[&addr(2)].executed.contains(&world.confirmed) && world.confirmed == trx(0, 10));
 }
 
@@ -112,7 +112,7 @@ fn hung_applier_on_the_only_complete_replica_is_awaited_and_reported() {
     let (world, machine) = stuck_promotion(9);
     let record = machine.record();
     assert_eq!((record.phase, &record.new_primary), (Phase::Promoting, &Some(addr(1))), "{}", record.message);
-    let message = "waiting for 10.0.0.2:3306 to apply what it received: no progress";
+    let message = "waiting for 10.0.0.2:3306 to apply its relay log: the applier thread makes no progress";
     assert_eq!((record.message.as_str(), world.persisted.as_ref().unwrap().message.as_str()), (message, message));
     assert!(world.servers.values().all(|server| !server.writable()));
 }

@@ -167,7 +167,11 @@ fn an_errant_replica_is_never_promoted_and_is_listed_as_lost() {
     let mut world = World::new(replicas, 0, 10);
     let record = run(&mut world, &policy(4));
     assert_eq!(record.new_primary, Some(addr(2)));
-    assert_eq!(world.servers[&addr(1)].source, None, "it would acknowledge for the old primary when both are back");
+    assert_eq!(
+        world.servers[&addr(1)].source,
+        None,
+        "the replica would send ACKs to the old primary after both restart"
+    );
     let errant = record.candidates.iter().find(|candidate| candidate.server == addr(1)).unwrap();
     assert_eq!(errant.verdict, Verdict::Excluded);
     assert_eq!(record.lost_replicas, vec![addr(1)]);
@@ -372,7 +376,7 @@ fn recovery_is_not_aborted_after_a_server_was_made_writable() {
     let mut next = world.resume(&policy);
     assert!(!world.run(&mut next, 400, |_| 0), "{:?}", next.record());
     assert!(next.record().message.starts_with("blocked: "), "{}", next.record().message);
-    assert!(world.attached(0).is_empty(), "the old primary has an acker");
+    assert!(world.attached(0).is_empty(), "the old primary has a semi-sync replica");
     world.servers.get_mut(&addr(1)).unwrap().cut = false;
     assert!(world.run(&mut next, 2000, |_| 0), "{:?}", next.record());
     assert_eq!((next.record().phase, &next.record().new_primary), (Phase::Succeeded, &Some(addr(1))));

@@ -268,16 +268,18 @@ impl World {
             }
             Action::Fence => server.fence(),
             Action::SetReadOnly => (server.offline, server.read_only) = (false, true),
-            Action::BlockWrites if !server.stuck.is_empty() => return Err(precondition("a commit holds it up")),
+            Action::BlockWrites if !server.stuck.is_empty() => return Err(precondition("blocked by a waiting commit")),
             Action::BlockWrites => server.read_only = true,
             Action::Claim { epoch, .. } if server.claimed.as_ref().is_some_and(|(claimed, ..)| claimed > epoch) => {
-                return Err(precondition("a higher epoch was here"));
+                return Err(precondition("locked by a higher epoch"));
             }
             Action::Claim { epoch, valid_ms } => {
                 let until = now.plus_ms(*valid_ms).min(lease);
                 server.claimed = Some((*epoch, executor.to_owned(), until));
             }
-            Action::WriteEpoch { .. } | Action::Unfence if !claimed => return Err(precondition("not claimed")),
+            Action::WriteEpoch { .. } | Action::Unfence if !claimed => {
+                return Err(precondition("lock not held"));
+            }
             Action::WriteEpoch { epoch, .. } => {
                 (server.applier, server.receiver) = (false, false);
                 self.write_epoch(key, *epoch)?;
@@ -287,12 +289,12 @@ impl World {
             Action::Unfence => self.unfence(key)?,
             Action::ForgetSource => server.source = None,
             Action::Join { has, .. } if !has.contains(&server.executed.union(&server.received)) => {
-                return Err(precondition("it has more"));
+                return Err(precondition("the replica is ahead of the new source"));
             }
             Action::Repoint { .. } | Action::Join { .. }
                 if !self.strict_repoint && !server.executed.contains(&server.received) =>
             {
-                return Err(precondition("not everything is applied"));
+                return Err(precondition("the relay log is not applied"));
             }
             Action::Repoint { source, .. } | Action::Join { source, .. } => {
                 let index = server.follow(source);
@@ -350,7 +352,7 @@ impl World {
         if self.servers[key].stuck.is_empty() {
             return Ok(());
         }
-        let failure = Failure { at: self.now, kind: FailureKind::Silent, message: "no answer in time".to_owned() };
+        let failure = Failure { at: self.now, kind: FailureKind::Silent, message: "no response in time".to_owned() };
         Err(ActionError::Contact { server: key.clone(), failure })
     }
 }

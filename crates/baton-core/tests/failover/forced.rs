@@ -235,7 +235,7 @@ fn old_primary_is_fenced_again_when_it_returns_writable() {
         let effects = machine.step(gate, Event::OldAnswers(seen));
         effects.iter().any(|effect| matches!(effect, Effect::Act(server, Action::Fence, _) if *server == addr(0)))
     };
-    assert!(!fences(&mut machine, Mono(1)), "a look from before the fence says nothing");
+    assert!(!fences(&mut machine, Mono(1)), "a probe from before the fence is ignored");
     assert!(fences(&mut machine, world.now.plus_ms(500)));
 }
 
@@ -253,7 +253,7 @@ fn job_presumes_the_old_primary_dead_until_it_responds() {
         assert!(world.run(&mut job, 4000, |_| 0), "{}", world.log.join("\n"));
         assert_eq!(job.record().phase, Phase::Succeeded, "{}", job.record().message);
         let new = &world.servers[job.record().new_primary.as_ref().unwrap()];
-        assert_eq!(new.executed.contains(&trx(0, 10)), back, "who lives hands over");
+        assert_eq!(new.executed.contains(&trx(0, 10)), back, "a live primary sends its last transactions");
         assert_eq!(world.servers[&addr(0)].offline, back);
     }
 }
@@ -304,7 +304,7 @@ proptest! {
         let record = machine.record();
         // Known limit (docs/safety.md): if an epoch write waits on a chosen server and a semi-sync replica has it, the
         // recovery stays blocked and reports that.
-        if !ended && record.message.ends_with("a server that was chosen before may have been written to") {
+        if !ended && record.message.ends_with("a server that was being promoted may have accepted writes") {
             return Ok(());
         }
         prop_assert!(ended, "I6: did not end: {record:?}\n{}", world.log.join("\n"));

@@ -42,7 +42,7 @@ fn handoff_happens_before_any_action_or_after_the_primary_is_writable() {
         assert!(world.run(&mut job, 2000, |_| 0), "{}", world.log.join("\n"));
         assert_eq!((job.record().phase, &job.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
         let opened = world.log.iter().filter(|line| line.contains("Succeeds Act(") && line.contains("Unfence"));
-        assert_eq!(opened.count(), 1, "clients are let in once\n{}", world.log.join("\n"));
+        assert_eq!(opened.count(), 1, "the new primary is made writable once\n{}", world.log.join("\n"));
         assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
     }
 }

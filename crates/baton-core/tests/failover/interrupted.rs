@@ -30,7 +30,7 @@ fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
     let mut next = world.resume(&policy(4));
     if !world.run(&mut next, STEPS, |_| 0) {
         // The recovery may wait for the target, because only the target may know what was written to it.
-        assert!(target != Target::Well && !next.record().message.is_empty(), "it waits, and does not say why");
+        assert!(target != Target::Well && !next.record().message.is_empty(), "the recovery waits without a message");
         (world.hangs, world.servers.get_mut(&addr(1)).unwrap().alive) = (None, true);
         assert!(world.run(&mut next, STEPS, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
     }

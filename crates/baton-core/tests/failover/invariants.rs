@@ -15,7 +15,7 @@ impl World {
         // With asynchronous replication, nothing can keep a partitioned old primary from confirming commits.
         let counts = |server: &&Server| self.can_confirm(server) && (self.wait_count > 0 || server.index > 0);
         let confirming: Vec<_> = self.servers.values().filter(counts).map(|server| server.index).collect();
-        assert!(confirming.len() <= 1, "I3: {confirming:?} acknowledge together\n{}", log());
+        assert!(confirming.len() <= 1, "I3: {confirming:?} can all confirm commits\n{}", log());
         if let Some(routed) = &self.routed {
             let server = &self.servers[routed];
             let fine = server.index == 0 || !server.read_only || server.restarted;
@@ -37,7 +37,7 @@ impl World {
             assert!(missing.is_empty(), "I1: {missing} lost\n{}", log());
         }
         if machine.record().phase != Phase::Pending {
-            assert!(self.persisted.is_some(), "no record, no step");
+            assert!(self.persisted.is_some(), "a step ran without a record");
         }
     }
 }

@@ -45,7 +45,7 @@ impl Run {
                 event => event.into_iter().for_each(|event| self.send_event(event)),
             }
         }
-        panic!("it does not get there: {:?}\n{}", self.machine.record(), self.world.log.join("\n"));
+        panic!("the expected state was not reached: {:?}\n{}", self.machine.record(), self.world.log.join("\n"));
     }
 }
 

@@ -28,7 +28,7 @@ fn maintenance_replica_stays_stopped_after_any_switchover_outcome() {
         assert!(ended && record.phase == phase, "{record:?}\n{log}");
         let rests = &world.servers[&addr(3)];
         assert!(!rests.receiver && rests.source == Some(0), "{rests:?}\n{log}");
-        assert_eq!(record.pending_replicas, pending, "it follows when its maintenance is over");
+        assert_eq!(record.pending_replicas, pending, "the replica is repointed after its maintenance");
     }
 }
 

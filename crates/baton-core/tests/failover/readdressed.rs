@@ -89,7 +89,7 @@ fn another_server_with_the_uuid_of_the_old_primary_is_not_taken_for_it() {
         let mut machine = world.machine(&policy);
         world.servers.get_mut(&addr(5)).unwrap().hidden = false;
         machine.readdress(&world.snapshot(), &policy);
-        assert_eq!(machine.record().old_primary, addr(0), "it was known before: {known}, else it is no pod");
+        assert_eq!(machine.record().old_primary, addr(0), "known before: {known}; otherwise not a pod");
     }
 }
 
@@ -241,7 +241,7 @@ fn old_primary_recreated_after_being_fenced_is_fenced_again() {
     let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
     let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
     let boots = |server: &mut Server| {
-        assert!(server.offline, "it was fenced");
+        assert!(server.offline, "the server was fenced");
         (server.offline, server.read_only) = (false, false);
     };
     recreated_midway(&mut world, &mut machine, (0, false), boots);
@@ -257,7 +257,7 @@ fn old_primary_that_returns_with_missing_transactions_is_replaced() {
     let mut machine = world.machine(&policy(3));
     recreated_midway(&mut world, &mut machine, (0, true), |server| server.executed = trx(0, 5));
     let (record, log) = (machine.record(), world.log.join("\n"));
-    assert!(record.message.ends_with("10.0.0.9:3306 is back and lacks transactions that it had"), "{record:?}\n{log}");
+    assert!(record.message.ends_with("10.0.0.9:3306 is back but has lost transactions"), "{record:?}\n{log}");
     assert!(world.servers[&addr(8)].offline && world.routed.is_none(), "{log}");
     world.servers.get_mut(&addr(2)).unwrap().alive = true;
     assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));

@@ -89,7 +89,7 @@ fn a_server_that_is_being_rebuilt_is_left_alone_by_a_failover() {
         assert_eq!(record.phase, Phase::Succeeded, "{record:?}");
         (record.new_primary.clone().unwrap(), record.steps.iter().any(|step| step.server == addr(2)))
     };
-    assert_eq!(concerned(false), (addr(2), true), "it has most");
+    assert_eq!(concerned(false), (addr(2), true), "the most advanced replica is chosen");
     assert_eq!(concerned(true), (addr(1), false));
 }
 
@@ -120,7 +120,7 @@ fn writable_after_ms(refused_ms: u64) -> u64 {
         };
         queue.extend(event.into_iter().flat_map(|event| machine.step(gate(&world), event)));
     }
-    panic!("nobody is let in: {:?}", machine.record());
+    panic!("no server became writable: {:?}", machine.record());
 }
 
 /// The old primary could come back and accept writes from clients still routed to it. The wait is limited, so that a

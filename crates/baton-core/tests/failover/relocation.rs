@@ -153,7 +153,7 @@ impl World {
         let refuse = |reason: &str| ActionError::Precondition { server: server.clone(), reason: reason.to_owned() };
         let primary = self.fleet.server("p").observation.clone();
         if self.fleet.server(server.host()).failure.is_some() {
-            return Err(refuse("it is dead"));
+            return Err(refuse("the server is dead"));
         }
         match action {
             Action::Repoint { source, .. } => {
@@ -258,7 +258,7 @@ impl World {
                 course.acted(self.fleet.snapshot.at, &duty.server, result.as_ref().err());
             }
         }
-        panic!("it does not end: {:?}", course.record());
+        panic!("the relocation did not finish: {:?}", course.record());
     }
 
     fn assert_no_circle(&mut self) {
@@ -267,7 +267,7 @@ impl World {
             while let Some(source) = self.source(&at) {
                 at = source.host().to_owned();
                 steps += 1;
-                assert!(steps <= 10, "{name} follows in a circle");
+                assert!(steps <= 10, "{name} replicates in a cycle");
             }
         }
     }
@@ -313,7 +313,7 @@ proptest! {
             let seen = world.fleet.server(addr.host()).clone();
             let works = seen.failure.is_none() && seen.observation.channels[0].applier_running;
             if works && !record.lost_replicas.contains(&addr) {
-                prop_assert!(seen.observation.executed.contains(&transactions(1, 100)), "{addr} gets nothing");
+                prop_assert!(seen.observation.executed.contains(&transactions(1, 100)), "{addr} receives no transactions");
             }
         }
     }

@@ -77,7 +77,7 @@ fn recovery_fails_promptly_if_the_read_only_primary_dies() {
     let (mut machine, at) = (begin(&world, &policy), world.now);
     assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
     assert_eq!((machine.record().phase, machine.record().new_primary.clone()), (Phase::Failed, None));
-    assert!(world.now.since_ms(at) < 5000, "a failover waits for it");
+    assert!(world.now.since_ms(at) < 5000, "the attempt delays a failover");
     assert!(world.servers[&addr(1)].read_only);
 }
 
@@ -86,9 +86,12 @@ fn recovery_fails_promptly_if_the_read_only_primary_dies() {
 fn primary_stays_read_only_if_a_precondition_no_longer_holds() {
     type Change = fn(&mut World, &mut Policy);
     let changes: [(Change, &str); 4] = [
-        (|world, _| world.servers.get_mut(&addr(1)).unwrap().read_only = false, "accepts writes"),
-        (|world, _| world.servers.get_mut(&addr(1)).unwrap().received = trx(0, 11), "has transactions that it lacks"),
-        (|world, _| world.servers.get_mut(&addr(0)).unwrap().source = Some(1), "it replicates from"),
+        (|world, _| world.servers.get_mut(&addr(1)).unwrap().read_only = false, "is writable"),
+        (
+            |world, _| world.servers.get_mut(&addr(1)).unwrap().received = trx(0, 11),
+            "has transactions that the primary lacks",
+        ),
+        (|world, _| world.servers.get_mut(&addr(0)).unwrap().source = Some(1), "the primary replicates from"),
         (|_, policy| policy.paused = true, "the cluster is paused"),
     ];
     for (change, why) in changes {
@@ -139,7 +142,7 @@ fn stopped_replica_of_another_source_stays_stopped_and_does_not_count() {
         assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
         assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));
         assert_eq!(world.servers[&addr(0)].writable(), acks == 1, "{:?}", machine.record());
-        let reported = machine.record().message.contains("a commit would wait for 2 replicas, and 1 answer");
+        let reported = machine.record().message.contains("need ACKs from 2 semi-sync replicas, and only 1 respond");
         assert_eq!(reported, acks == 2, "{:?}", machine.record());
     }
 }

@@ -62,7 +62,7 @@ fn rollback_disables_the_semi_sync_source_side_on_the_target() {
     );
     let waits = format!("Act({:?}, SemiSyncSource {{ on: true", addr(1));
     assert!(world.log.iter().any(|line| line.contains(&waits)), "{:#?}", world.log);
-    assert!(!world.servers[&addr(1)].source_side, "its applier waits: {}", world.log.join("\n"));
+    assert!(!world.servers[&addr(1)].source_side, "semi-sync blocks the applier: {}", world.log.join("\n"));
     assert_rolled_back(&world, machine.record());
 }
 
@@ -78,7 +78,7 @@ fn next_executor_does_not_restart_an_aborted_switchover() {
     assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
     assert_rolled_back(&world, next.record());
     assert!(!world.log[before..].iter().any(|line| line.contains("BlockWrites")), "{:#?}", world.log);
-    assert_eq!(next.record().message, "leadership changed before the new primary accepted writes");
+    assert_eq!(next.record().message, "the operator's leader changed before the new primary became writable");
     assert_eq!(world.routed, Some(addr(0)), "{}", world.log.join("\n"));
 }
 

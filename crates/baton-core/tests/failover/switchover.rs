@@ -93,7 +93,7 @@ fn primary_that_cannot_block_writes_is_left_unchanged() {
     world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11);
     let record = run(&mut world);
     assert_rolled_back(&world, &record);
-    assert!(record.message.contains("a commit holds it up"), "{}", record.message);
+    assert!(record.message.contains("blocked by a waiting commit"), "{}", record.message);
     assert!(
         world.routed == Some(addr(0)) && !record.steps.iter().any(|step| step.step == "StopReceiver"),
         "{record:?}"
@@ -107,7 +107,7 @@ fn switchover_is_rolled_back_when_the_write_block_times_out() {
     (world.sends, world.open_book) = (false, false);
     let record = run(&mut world);
     assert_rolled_back(&world, &record);
-    assert!(record.message.contains("nobody could write for 1000 ms"), "{}", record.message);
+    assert!(record.message.contains("writes were blocked for the maximum of 1000 ms"), "{}", record.message);
     let opened = record.steps.iter().find(|step| step.step == "Unfence" && step.outcome == Outcome::Done).unwrap();
     assert!(opened.started_ms + opened.took_ms < MAX_BLOCK_MS + 1000, "{opened:?}");
 }
@@ -118,7 +118,7 @@ fn writes_are_not_blocked_for_a_target_that_does_not_catch_up() {
     world.sends = false;
     let record = run(&mut world);
     assert_rolled_back(&world, &record);
-    assert!(record.message.contains("does not catch up"), "{}", record.message);
+    assert!(record.message.contains("did not catch up"), "{}", record.message);
     assert!(!record.steps.iter().any(|step| step.step == "BlockWrites"), "{record:?}");
 }
 
@@ -131,7 +131,7 @@ fn switchover_is_rolled_back_if_the_target_dies_before_the_epoch_write() {
         assert_rolled_back(&world, &record);
         let at = |what: &str| record.steps.iter().find(|step| step.step == what).map(|step| step.started_ms);
         let blocked_ms = at("BlockWrites").map_or(0, |blocked| at("Unfence").unwrap() - blocked);
-        assert!(blocked_ms < MAX_BLOCK_MS / 2, "clients waited {blocked_ms} ms for one that was gone: {record:?}");
+        assert!(blocked_ms < MAX_BLOCK_MS / 2, "clients waited {blocked_ms} ms for a dead candidate: {record:?}");
     }
 }
 
@@ -246,8 +246,8 @@ fn switchover_of_a_dying_primary_succeeds_only_if_writes_were_blocked() {
         let record = run(&mut world);
         let promoted = record.phase == Phase::Succeeded;
         assert!(promoted || record.phase == Phase::Failed, "{record:?}");
-        assert!(world.now.0 < 12_000, "nobody waits for it: {record:?}");
-        assert_eq!(promoted, dies_after > 0, "once it has stopped writing nothing is missing: {record:?}");
+        assert!(world.now.0 < 12_000, "the switchover waited for a dead primary: {record:?}");
+        assert_eq!(promoted, dies_after > 0, "no transaction is missing once writes are blocked: {record:?}");
     }
 }
 

@@ -12,12 +12,12 @@ use stateright::{Checker, Model, Property};
 use world::{Action, Connection, Mutation, NOW, Setup, World};
 
 const ONE_LEADER: &str = "at most one leader";
-const LEADS: &str = "somebody leads";
-const TAKES_OVER: &str = "somebody leads while an earlier leader has not noticed its end";
-const AFTER_CRASH: &str = "somebody leads and another has crashed";
-const AFTER_RELEASE: &str = "somebody leads and another has released";
-const AFTER_LOSS: &str = "somebody leads and another knows that it lost";
-const SOON: &str = "a leader is missed for at most four ticks";
+const LEADS: &str = "there is a leader";
+const TAKES_OVER: &str = "there is a leader while a former one has not noticed that its Lease expired";
+const AFTER_CRASH: &str = "there is a leader after a crash";
+const AFTER_RELEASE: &str = "there is a leader after a release";
+const AFTER_LOSS: &str = "there is a leader, and a former one knows that it lost the Lease";
+const SOON: &str = "there is no leader for at most four ticks";
 
 impl Model for Setup {
     type State = World;
@@ -112,7 +112,7 @@ fn search(name: &str, setup: Setup) -> impl Checker<Setup> {
 
 fn holds(name: &str, setup: Setup) {
     let checker = search(name, setup);
-    assert!(checker.is_done(), "{name}: the search did not come to its end");
+    assert!(checker.is_done(), "{name}: the search did not finish");
     checker.assert_properties();
 }
 

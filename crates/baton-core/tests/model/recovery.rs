@@ -80,7 +80,7 @@ fn search(name: &str, setup: Setup, until: HasDiscoveries) -> impl Checker<Setup
 fn holds(name: &str, setup: Setup) {
     let _lock = SEARCH_LOCK.lock();
     let checker = search(name, setup, HasDiscoveries::AllFailures);
-    assert!(checker.is_done(), "{name}: the search did not come to its end");
+    assert!(checker.is_done(), "{name}: the search did not finish");
     checker.assert_properties();
 }
 
@@ -89,9 +89,13 @@ fn ends(name: &str, setup: &Setup) {
     let _lock = SEARCH_LOCK.lock();
     let started = Instant::now();
     let graph = Graph::of(setup);
-    println!("{name}: {} states from which it can end, {:.1} s", graph.size(), started.elapsed().as_secs_f64());
+    println!(
+        "{name}: {} states from which the recovery can finish, {:.1} s",
+        graph.size(),
+        started.elapsed().as_secs_f64()
+    );
     if let Some((path, world)) = graph.stuck() {
-        panic!("{name}: nothing ends after {path:?}\n{world:#?}");
+        panic!("{name}: the recovery cannot finish after {path:?}\n{world:#?}");
     }
 }
 

@@ -156,7 +156,9 @@ fn outcome(server: &ServerAddr, result: ActionResult) -> Result<Box<Observation>
         ActionResult::Success(probe) => Ok(Box::new(probe.observation(NOW))),
         ActionResult::Silent => Err(ActionError::Contact { server, failure: failure(true) }),
         ActionResult::Gone => Err(ActionError::Contact { server, failure: failure(false) }),
-        ActionResult::Precondition => Err(ActionError::Precondition { server, reason: "it did not hold".to_owned() }),
+        ActionResult::Precondition => {
+            Err(ActionError::Precondition { server, reason: "precondition failed".to_owned() })
+        }
         ActionResult::Denied => {
             Err(ActionError::Refused { server, statement: "a test", code: 1290, message: "refused".to_owned() })
         }
@@ -169,7 +171,7 @@ pub(super) fn model_effect(effect: &Effect) -> Option<ModelEffect> {
         Effect::Save => ModelEffect::Save,
         Effect::Route(target) => ModelEffect::Route(target.as_ref().map(index_of)),
         Effect::Act(server, action, _) => ModelEffect::Act(index_of(server), model_action(action)),
-        Effect::StartJob | Effect::Leave => panic!("no recovery is left to a Job here"),
+        Effect::StartJob | Effect::Leave => panic!("the model has no handoff to a Job"),
         Effect::Finish => return None,
     })
 }
@@ -190,6 +192,6 @@ fn model_action(action: &Action) -> ModelAction {
         Action::Unfence => ModelAction::Unfence,
         Action::ForgetSource => ModelAction::ForgetSource,
         Action::Repoint { source, semi_sync } => ModelAction::Repoint(index_of(source), *semi_sync),
-        other => panic!("a recovery is not known to say {other:?}"),
+        other => panic!("the model does not support {other:?}"),
     }
 }

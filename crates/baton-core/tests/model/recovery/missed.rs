@@ -3,17 +3,17 @@
 
 use baton_core::rules::Rule;
 
-pub const NOTHING_LOST: &str = "I1: a new primary has all that was acknowledged";
-pub const RELAY_LOGS_KEPT: &str = "I1: no relay log with acknowledged transactions is thrown away";
-pub const ONE_ACKNOWLEDGES: &str = "I3: at most one server can acknowledge";
-pub const FENCED: &str = "I3: who is chosen is chosen once the old primary can acknowledge nothing";
-pub const LATE_IS_HARMLESS: &str = "I3: no process that leads no more lets clients in";
-pub const CLAIMS_END: &str = "I3: who was outdone on a server lets no clients in there";
-pub const EPOCH_FIRST: &str = "I8: clients are let in once the epoch is written";
-pub const EPOCHS_GROW: &str = "I8: an epoch is won once, above all before";
-pub const ROUTED_IS_OPEN: &str = "I9: clients are routed to a server that was opened";
-pub const INTENT_FIRST: &str = "nothing is done to a server before the record is written";
-pub const RESTORED: &str = "who gave up has started the receivers that it stopped, or says which it did not";
+pub const NOTHING_LOST: &str = "I1: a new primary has every confirmed commit";
+pub const RELAY_LOGS_KEPT: &str = "I1: no relay log with confirmed commits is discarded";
+pub const ONE_ACKNOWLEDGES: &str = "I3: at most one server can confirm commits";
+pub const FENCED: &str = "I3: a server is chosen only after the old primary is fenced";
+pub const LATE_IS_HARMLESS: &str = "I3: a former leader never makes a server writable";
+pub const CLAIMS_END: &str = "I3: a superseded promotion lock never makes a server writable";
+pub const EPOCH_FIRST: &str = "I8: a server becomes writable only after its epoch row is written";
+pub const EPOCHS_GROW: &str = "I8: each epoch is acquired once and exceeds all earlier ones";
+pub const ROUTED_IS_OPEN: &str = "I9: clients are routed only to a server that was made writable";
+pub const INTENT_FIRST: &str = "no action runs on a server before the record is created";
+pub const RESTORED: &str = "an aborted recovery restarts the receivers that it stopped, or reports them";
 
 /// Rules whose absence a search detects, each with the invariant that then breaks.
 ///

@@ -35,5 +35,5 @@ fn disabling_a_rule_produces_a_counterexample() {
             None => unnoticed.push(rule.name()),
         }
     }
-    assert!(unnoticed.is_empty(), "nothing misses {unnoticed:?}");
+    assert!(unnoticed.is_empty(), "no counterexample for {unnoticed:?}");
 }

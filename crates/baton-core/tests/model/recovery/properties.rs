@@ -15,9 +15,9 @@ use super::{
 };
 
 const PROMOTED: &str = "a server is promoted";
-const TAKEN_OVER: &str = "a recovery that another process began is ended";
-const LATE_REQUEST: &str = "a late word of an earlier leader arrives beside the next one, which succeeds";
-const ABORTED: &str = "a recovery is given up";
+const TAKEN_OVER: &str = "a recovery is finished after a takeover";
+const LATE_REQUEST: &str = "a former leader's request arrives late, and the next leader succeeds";
+const ABORTED: &str = "a recovery is aborted";
 
 /// Returns all properties to check for a model.
 pub(super) fn all(setup: &Setup) -> Vec<Property<Setup>> {
