@@ -228,7 +228,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Checks whether two outcomes are equal apart from the digits in their messages, such as the duration of a timeout.
+    /// Checks whether two outcomes are equal apart from the digits in their messages, such as the duration of a
+    /// timeout.
     fn eq_ignoring_digits(&self, other: &Self) -> bool {
         fn without_digits(text: &str) -> impl Iterator<Item = char> {
             text.chars().filter(|char| !char.is_ascii_digit())

@@ -13,8 +13,8 @@ impl Machine {
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
         let replaced =
             self.members.values().any(|member| member.changes.maybe_writable) || self.past_point_of_no_return();
-        // When a read-only primary is made writable again, `needs_restore` marks receivers to start that this recovery did not
-        // stop.
+        // When a read-only primary is made writable again, `needs_restore` marks receivers to start that this recovery
+        // did not stop.
         let needs_restore = self
             .members
             .iter()

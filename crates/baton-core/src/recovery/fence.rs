@@ -99,8 +99,8 @@ impl Machine {
         if stopped().all(|(_, member)| member.forgot.is_none()) {
             return stopped().map(|(addr, _)| addr).collect();
         }
-        let probe = stopped().filter_map(|(_, member)| member.probe.as_ref());
-        let all = probe.fold(GtidSet::default(), |all, probe| all.union(&probe.total()));
+        let probes = stopped().filter_map(|(_, member)| member.probe.as_ref());
+        let all = probes.fold(GtidSet::default(), |all, probe| all.union(&probe.total()));
         let old = [self.record.old_primary_set.as_ref(), self.old.before_failure.as_ref().map(|old| &old.executed)];
         let no_transactions = all.is_empty() && old.into_iter().flatten().all(GtidSet::is_empty);
         let counts =
@@ -188,12 +188,8 @@ impl Machine {
             return;
         }
         if self.forced.is_none() && self.failover_is_unnecessary() && !self.epoch_write_is_waiting(gate.now) {
-            self.abort(
-                Phase::Failed,
-                "failover aborted: the old primary is writable again with all its transactions".to_owned(),
-                gate,
-                effects,
-            );
+            let reason = "failover aborted: the old primary is writable again with all its transactions";
+            self.abort(Phase::Failed, reason.to_owned(), gate, effects);
             return;
         }
         if !self.advance_forced_fencing(gate, effects) {

@@ -5,21 +5,21 @@
 //! the effects and passes their results back, but only while its leadership is certain.
 //!
 //! ```text
-//! Begin --> Fence --> Promote --> Route --> Complete --> Done (Succeeded)
-//!            | ^       | |
-//!            | +-------|-+  the chosen server failed, or a replica must be stopped again
-//!            v         v
-//!            +- abort -+--> [Reopen] --> Restore --> Done (Failed or Refused)
+//! Begin --> Fence <--> Promote --> Route --> Complete --> Done (Succeeded)
+//!             |           |
+//!             +-- abort --+--> [Reopen] --> Restore --> Done (Failed or Refused)
 //!
 //! Begin --> Reopen --> Restore --> Done         a read-only primary is made writable again
 //! Begin or Complete --> Handoff --> Done        a Job resumes the recovery from its record
 //! ```
 //!
+//! `Promote` returns to `Fence` if the chosen server fails, or if a replica must be stopped again.
+//!
 //! | Stage | Module | Work |
 //! | --- | --- | --- |
 //! | Begin | `persist` | creates the record and acquires its epoch |
 //! | Fence | `fence`, `select`; `forced`, `switchover` | stops the receivers and chooses the new primary |
-//! | Promote | `promote`, `catch_up`, `semi_sync` | relay log, promotion lock, semi-sync, epoch row, `Action::Unfence` |
+//! | Promote | `promote`, `catch_up`, `semi_sync` | relay log, lock, semi-sync, epoch row, then `Action::Unfence` |
 //! | Route | `route` | routes clients to the new primary |
 //! | Complete | `complete`, `repoint` | repoints the remaining replicas |
 //! | Reopen | `reopen` | makes the old primary writable again |

@@ -216,7 +216,7 @@ impl Member {
         });
     }
 
-    /// Updates the state after `action` succeeded and returned the probe `probe`.
+    /// Updates the state after `action` succeeded and returned `probe`.
     pub(super) fn on_action_succeeded(
         &mut self,
         action: &Action,

@@ -59,11 +59,11 @@ impl Machine {
         let unreachable = |member: &Member| member.error_message().unwrap_or_else(|| "no response in time".to_owned());
         let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
         let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
-        let probe = self.chosen_servers().filter_map(|addr| self.members.get(addr)?.probe.as_ref());
+        let probes = self.chosen_servers().filter_map(|addr| self.members.get(addr)?.probe.as_ref());
         // After a takeover, this executor may never have probed a chosen server that has since failed. Its UUID is in
         // the record.
         let known = self.chosen_servers().filter_map(|addr| self.record.server_uuids.get(addr));
-        let chosen_before = probe.map(|probe| &probe.identity.uuid).chain(known).cloned().collect();
+        let chosen_before = probes.map(|probe| &probe.identity.uuid).chain(known).cloned().collect();
         let (old, lossless) = self.old_probe_for_ballot();
         let known_uuid = self.record.old_primary_uuid.as_deref();
         let mut trial = None;
@@ -150,7 +150,8 @@ impl Machine {
     /// Returns the requested candidate as long as it is the only server that may be chosen.
     ///
     /// The restriction is lifted if the candidate fails after the point of no return. That happens immediately if
-    /// another replica has all its transactions, and otherwise after `CANDIDATE_WAIT_MS`, subject to the data loss policy.
+    /// another replica has all its transactions, and otherwise after `CANDIDATE_WAIT_MS`, subject to the data loss
+    /// policy.
     fn required_candidate(&self, gate: Gate) -> Option<&ServerAddr> {
         let wanted = self.record.candidate.as_ref()?;
         let forward = || {

@@ -160,8 +160,8 @@ impl Machine {
         self.promotion.early_lock = error.is_none().then(|| (server.clone(), until));
     }
 
-    /// Consumes the promotion lock that was taken early. Returns true if it is on `new_primary` and stays valid long enough
-    /// to write the epoch and make the server writable.
+    /// Consumes the promotion lock that was taken early. Returns true if it is on `new_primary` and stays valid long
+    /// enough to write the epoch and make the server writable.
     pub(super) fn take_early_lock(&mut self, new_primary: &ServerAddr, now: Mono) -> bool {
         self.promotion.early_lock.take().is_some_and(|(server, until)| server == *new_primary && now < until)
     }

@@ -59,7 +59,8 @@ impl World {
         machine.finished() && queue.is_empty()
     }
 
-    /// Runs the machine's effects in order. `delivery` decides whether each one succeeds, is lost, or loses its response.
+    /// Runs the machine's effects in order. `delivery` decides whether each one succeeds, is lost, or loses its
+    /// response.
     pub fn drive(&mut self, machine: &mut Machine, effects_max: usize, mut delivery: impl FnMut(&Effect) -> Delivery) {
         let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(LEASE_MS) };
         let mut queue: VecDeque<_> = machine.step(gate(self.now), Event::Start).into();

@@ -52,8 +52,8 @@ impl Fleet {
         (1..3).filter(written).max().unwrap_or(0)
     }
 
-    /// Executes statement `part` of an action on a reachable server. `leads` is whether the sender `executor` is still the
-    /// leader.
+    /// Executes statement `part` of an action on a reachable server. `leads` is whether the sender `executor` is still
+    /// the leader.
     pub(super) fn execute(
         &mut self,
         server: u8,

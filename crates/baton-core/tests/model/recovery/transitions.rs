@@ -127,7 +127,8 @@ impl Setup {
         self.step_machine(world, ModelEvent::Acted(act.server, ActionResult::Silent));
     }
 
-    /// Completes an API call. `done` is whether it is applied, and `responded` is whether the machine gets the response.
+    /// Completes an API call. `done` is whether it is applied, and `responded` is whether the machine gets the
+    /// response.
     fn call(&self, world: &mut World, index: usize, done: bool, responded: bool) {
         let Some(leader) = &mut world.leader else { return };
         let call = leader.calls.remove(index);
