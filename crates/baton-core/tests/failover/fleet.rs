@@ -234,7 +234,7 @@ impl World {
         executor: &str,
         lease: Mono,
     ) -> Result<Box<Observation>, ActionError> {
-        let (now, wait_count) = (self.now, self.wait_count);
+        let now = self.now;
         let sent = self.sent_to(key);
         let server = self.servers.get_mut(key).unwrap();
         let index = server.index;
@@ -302,10 +302,15 @@ impl World {
             }
             _ => {}
         }
-        let attached = u32::try_from(self.attached(index).len()).unwrap();
-        let source = self.servers[key].source.and_then(|source| self.servers.get(&addr(source)));
+        Ok(Box::new(self.probe_after_action(key)))
+    }
+
+    fn probe_after_action(&self, key: &ServerAddr) -> Observation {
+        let server = &self.servers[key];
+        let attached = u32::try_from(self.attached(server.index).len()).unwrap();
+        let source = server.source.and_then(|source| self.servers.get(&addr(source)));
         let connected = source.is_some_and(|source| source.alive && !source.offline);
-        Ok(Box::new(self.servers[key].observe(now, attached, wait_count, connected)))
+        server.observe(self.now, attached, self.wait_count, connected)
     }
 
     fn unfence(&mut self, key: &ServerAddr) -> Result<(), ActionError> {
