@@ -53,6 +53,20 @@ pub enum State {
 }
 
 impl Rebuild {
+    /// Returns the status of a rebuild that starts at `wall_ms`, in milliseconds since the Unix epoch. The time is
+    /// truncated to seconds, as the API server stores it, so that a later compare-and-swap finds an equal value.
+    #[must_use]
+    pub fn running(plan: &Plan, wall_ms: u64) -> Self {
+        Self {
+            state: State::Running,
+            donor: Some(plan.donor.clone()),
+            uuid: Some(plan.uuid.clone()),
+            extra: Some(plan.extra.clone()),
+            began: i64::try_from(wall_ms / 1000).ok().and_then(|second| Timestamp::from_second(second).ok()),
+            message: plan.note.clone(),
+        }
+    }
+
     /// Returns the status of a rebuild that was refused before any change.
     #[must_use]
     pub fn refused(refusal: &Refusal) -> Self {

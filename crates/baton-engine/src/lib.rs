@@ -11,6 +11,7 @@ pub mod foresee;
 pub mod outlook;
 pub mod picture;
 pub mod ports;
+pub mod rebuild;
 pub mod recording;
 pub mod recover;
 mod rehearsal;

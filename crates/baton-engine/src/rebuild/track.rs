@@ -1,0 +1,349 @@
+//! Tracks a rebuild that the status records as running until its outcome is known, even if an earlier leader started
+//! it (safety.md, "Rebuilding", rules 5 and 6).
+
+use futures::FutureExt;
+
+use super::{CloneError, Controller, Pass, RebuildPort};
+use baton_core::{
+    id::ServerAddr,
+    observation::Observation,
+    rebuild::{Copying, Course, Rebuild, Refusal, State, course},
+    step::Action,
+    time::Mono,
+};
+
+/// Time for which a server must report no running clone before the rebuild counts as not started or as interrupted, in
+/// milliseconds. The wait is needed for two reasons. A leader has up to 5 s to start the clone, and a server that shuts
+/// down after a complete clone reports the same state as after an interrupted one.
+const IDLE_MS: u64 = 30_000;
+/// Time for which a server may be unreachable, or fail to replicate, before the status reports it, in milliseconds.
+const REPORT_AFTER_MS: u64 = 30_000;
+/// Time for which restoring `super_read_only` is retried after an unsuccessful clone, before the outcome is persisted
+/// anyway, in milliseconds.
+const RESTORE_TIMEOUT_MS: u64 = 300_000;
+/// Time within which a cloned server must start replicating, in milliseconds.
+const JOIN_TIMEOUT_MS: u64 = 600_000;
+/// Pause between two attempts to make a cloned server a replica, in milliseconds.
+const JOIN_RETRY_MS: u64 = 5000;
+/// Time for which a different server must respond at the address of a failed rebuild before the entry is cleared, in
+/// milliseconds.
+const REPLACED_MS: u64 = 600_000;
+/// Timeout of one action on a server, in milliseconds.
+const ACTION_MS: u64 = 5000;
+
+const UNREACHABLE: &str = "its server does not answer. A copy ends with a restart: if the process is not under a supervisor that \
+                    starts it again (error 3707), start mysqld there";
+
+/// In-memory state of the rebuild that this process is tracking.
+pub(super) struct Tracking {
+    server: ServerAddr,
+    /// Time since which the server has reported neither a running nor a complete clone.
+    idle_since: Option<Mono>,
+    unreachable_since: Option<Mono>,
+    /// Error of the clone that this process started.
+    clone_error: Option<String>,
+    /// Reason why the server refused the clone, in the case that `super_read_only` may have been left off.
+    unrestored: Option<String>,
+    join_attempts: Option<JoinAttempts>,
+}
+
+/// Times of the first and the latest attempt to make a cloned server a replica.
+#[derive(Clone, Copy)]
+struct JoinAttempts {
+    first: Mono,
+    last: Mono,
+}
+
+impl Tracking {
+    fn new(server: ServerAddr) -> Self {
+        Self {
+            server,
+            idle_since: None,
+            unreachable_since: None,
+            clone_error: None,
+            unrestored: None,
+            join_attempts: None,
+        }
+    }
+}
+
+/// The rebuild that one pass tracks.
+struct Tracked<'a, P: RebuildPort> {
+    pass: &'a Pass<P>,
+    addr: &'a ServerAddr,
+    /// The persisted rebuild entry.
+    rebuild: &'a Rebuild,
+    primary: &'a ServerAddr,
+}
+
+/// Probe results for the server that is being rebuilt and, if it responded, for the primary.
+struct Probes {
+    recipient: Box<Observation>,
+    clone_status: Option<Copying>,
+    primary: Option<Box<Observation>>,
+}
+
+impl<P: RebuildPort> Controller<P> {
+    /// Advances the rebuild of `addr`. For a failed rebuild, checks whether a user has repaired the server.
+    pub(super) async fn track(&mut self, pass: &Pass<P>, addr: &ServerAddr, rebuild: &Rebuild) {
+        let known = self.tracking.take().filter(|tracking| tracking.server == *addr);
+        let mut tracking = known.unwrap_or_else(|| Tracking::new(addr.clone()));
+        match self.take_clone_result(addr) {
+            Some(Err(CloneError::Refused(reason))) => {
+                return self.persist_refusal(addr, Some(rebuild), &Refusal::Waits(reason)).await;
+            }
+            Some(Err(CloneError::NotRestored(reason))) => tracking.unrestored = Some(reason),
+            Some(Err(CloneError::Failed(reason))) => tracking.clone_error = Some(reason),
+            Some(Ok(()) | Err(CloneError::NotRestarted(_))) | None => {}
+        }
+        // Do not act if the primary is unknown, the server is in maintenance, or the server is the primary. The last
+        // case occurs if the status was edited by hand.
+        if let Some(primary) = &pass.view.primary
+            && primary != addr
+            && !pass.spec().policy.maintenance.contains(addr)
+        {
+            let tracked = Tracked { pass, addr, rebuild, primary };
+            match self.probe(&tracked).await {
+                Ok((mut session, probes)) => {
+                    tracking.unreachable_since = None;
+                    self.advance(&tracked, &mut session, &probes, &mut tracking).await;
+                }
+                Err(error) => self.report_unreachable(&tracked, &error, &mut tracking).await,
+            }
+        }
+        self.tracking = Some(tracking);
+    }
+
+    /// Returns the result of the clone that this process started. `None` if it is still running or there is none.
+    fn take_clone_result(&mut self, addr: &ServerAddr) -> Option<Result<(), CloneError>> {
+        let result = (&mut self.clone.as_mut()?.result).now_or_never()?;
+        if let Err(error) = &result {
+            tracing::info!(cluster = %self.key, server = %addr, "{addr}: {error}");
+        }
+        self.clone.take().filter(|clone| clone.server == *addr).map(|_| result)
+    }
+
+    /// Probes the server that is being rebuilt, and then the primary. Also returns the session on the former.
+    async fn probe(&self, tracked: &Tracked<'_, P>) -> Result<(P::Session, Probes), String> {
+        let mut session = self.ports.connect(tracked.addr).await?;
+        let recipient = self.ports.probe(&mut session).await?;
+        let clone_status = self.ports.clone_status(&mut session).await?;
+        let primary = match self.ports.connect(tracked.primary).await {
+            Ok(mut primary) => self.ports.probe(&mut primary).await.ok(),
+            Err(_) => None,
+        };
+        Ok((session, Probes { recipient, clone_status, primary }))
+    }
+
+    async fn report_unreachable(&self, tracked: &Tracked<'_, P>, error: &str, tracking: &mut Tracking) {
+        let addr = tracked.addr;
+        tracing::debug!(cluster = %self.key, server = %addr, "{addr} is being rebuilt: {error}");
+        let since = *tracking.unreachable_since.get_or_insert(self.ports.now());
+        if self.elapsed_ms(since) >= REPORT_AFTER_MS && tracked.rebuild.state == State::Running {
+            self.report(tracked, State::Running, UNREACHABLE.to_owned()).await;
+        }
+    }
+
+    /// Checks that the probed server is the one whose rebuild was persisted, makes sure that it is read-only, and takes
+    /// the next step.
+    async fn advance(
+        &mut self,
+        tracked: &Tracked<'_, P>,
+        session: &mut P::Session,
+        probes: &Probes,
+        tracking: &mut Tracking,
+    ) {
+        let (addr, rebuild, recipient) = (tracked.addr, tracked.rebuild, &probes.recipient);
+        let Some(primary) = &probes.primary else { return };
+        let running = rebuild.state == State::Running;
+        if !running && !tracked.pass.spec().policy.failover.rebuild && !recipient.executed.is_empty() {
+            // Rebuilding is disabled and the server has data. The user has repaired it, replaced it or chosen to keep
+            // it, so clear the failed rebuild.
+            self.persist(addr, Some(rebuild), None).await;
+            return;
+        }
+        let is_primary = primary.identity.uuid == recipient.identity.uuid;
+        if rebuild.uuid.as_ref() != Some(&recipient.identity.uuid) || is_primary {
+            return self.report_replaced(tracked, is_primary).await;
+        }
+        self.replaced_since.remove(addr);
+        if let Some(reason) = tracking.unrestored.clone().filter(|_| running) {
+            if self.restore_super_read_only(tracked, session).await {
+                self.persist_refusal(addr, Some(rebuild), &Refusal::Waits(reason)).await;
+                tracking.unrestored = None;
+            }
+            return;
+        }
+        if recipient.settings.writable() {
+            drop(self.act(tracked, Action::Fence).await);
+        }
+        let progress =
+            course(recipient, probes.clone_status.as_ref(), (tracked.primary, primary), rebuild.extra.as_ref());
+        self.step(tracked, session, probes, progress, tracking).await;
+    }
+
+    /// Takes the step that the progress of the clone calls for.
+    async fn step(
+        &mut self,
+        tracked: &Tracked<'_, P>,
+        session: &mut P::Session,
+        probes: &Probes,
+        progress: Course,
+        tracking: &mut Tracking,
+    ) {
+        let (policy, running) = (tracked.pass.spec().policy, tracked.rebuild.state == State::Running);
+        let timeout_ms = policy.failover.rebuild_timeout_ms;
+        let overdue = probes.clone_status.as_ref().is_some_and(|status| status.took_ms > timeout_ms);
+        if !matches!(progress, Course::Idle | Course::Broken(_)) {
+            tracking.idle_since = None;
+        }
+        match progress {
+            Course::Copying(id) if running && overdue => self.kill_overdue_clone(tracked.addr, session, id).await,
+            // Rejoin even if this process's clone session has not yet noticed that the server restarted.
+            Course::Join => self.join(tracked, tracking).await,
+            // The server's own configuration enabled semi-sync ACKs, but it is not in the persisted set of semi-sync
+            // replicas. Repoint it again with semi-sync off.
+            Course::Joined if policy.semi_sync.is_some() && probes.recipient.semi_sync.acknowledges() => {
+                self.join(tracked, tracking).await;
+            }
+            Course::Joined => {
+                self.clone = None;
+                self.complete(tracked, &probes.recipient).await;
+            }
+            // This process's clone has not started on the server yet, so the reported state is that of an earlier
+            // clone.
+            _ if self.clone.is_some() => {}
+            Course::Idle if running => self.give_up(tracked, session, None, tracking).await,
+            Course::Broken(reason) if running => self.give_up(tracked, session, Some(reason), tracking).await,
+            Course::Astray(set) if running => {
+                let reason = format!("it is copied, and has transactions that the primary lacks: {set}");
+                self.end_unsuccessfully(tracked, session, Some(reason), self.ports.now()).await;
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends a rebuild for which no clone has been running for [`IDLE_MS`]. `interrupted` is the reason that the server
+    /// reports for an interrupted clone. The error of this process's own clone takes precedence over it.
+    async fn give_up(
+        &self,
+        tracked: &Tracked<'_, P>,
+        session: &mut P::Session,
+        interrupted: Option<String>,
+        tracking: &mut Tracking,
+    ) {
+        let since = *tracking.idle_since.get_or_insert(self.ports.now());
+        if self.elapsed_ms(since) >= IDLE_MS {
+            self.end_unsuccessfully(tracked, session, tracking.clone_error.clone().or(interrupted), since).await;
+        }
+    }
+
+    /// Restores `super_read_only` and persists the outcome: failed for the reason in `failure`, or waiting if the clone
+    /// never started. Persists nothing while the restore fails, until [`RESTORE_TIMEOUT_MS`] after `since`.
+    async fn end_unsuccessfully(
+        &self,
+        tracked: &Tracked<'_, P>,
+        session: &mut P::Session,
+        failure: Option<String>,
+        since: Mono,
+    ) {
+        let addr = tracked.addr;
+        if !self.restore_super_read_only(tracked, session).await && self.elapsed_ms(since) < RESTORE_TIMEOUT_MS {
+            return;
+        }
+        let Some(reason) = failure else {
+            let refusal = Refusal::Waits("it did not begin".to_owned());
+            return self.persist_refusal(addr, Some(tracked.rebuild), &refusal).await;
+        };
+        tracing::warn!(cluster = %self.key, server = %addr, "{addr} is not rebuilt: {reason}");
+        self.report(tracked, State::Failed, reason).await;
+    }
+
+    /// Handles a different server, or the primary, responding at the rebuild's address. Only the status is updated, and
+    /// that server is not touched.
+    async fn report_replaced(&mut self, tracked: &Tracked<'_, P>, is_primary: bool) {
+        let since = *self.replaced_since.entry(tracked.addr.clone()).or_insert(self.ports.now());
+        if tracked.rebuild.state == State::Failed && !is_primary && self.elapsed_ms(since) >= REPLACED_MS {
+            self.persist(tracked.addr, Some(tracked.rebuild), None).await;
+        } else {
+            self.report(tracked, State::Failed, "another server has its address by now".to_owned()).await;
+        }
+    }
+
+    async fn kill_overdue_clone(&self, addr: &ServerAddr, session: &mut P::Session, id: u64) {
+        if !self.is_leader() {
+            return;
+        }
+        tracing::warn!(cluster = %self.key, server = %addr, "{addr}: the copy takes longer than failover.rebuildTimeout");
+        if let Err(error) = self.ports.kill_clone(session, id).await {
+            tracing::warn!(cluster = %self.key, server = %addr, "{addr}: not ended: {error}");
+        }
+    }
+
+    /// Makes a cloned server without errant transactions a replica of the primary, in the same way as any old primary.
+    async fn join(&self, tracked: &Tracked<'_, P>, tracking: &mut Tracking) {
+        let (policy, view, now) = (tracked.pass.spec().policy, &tracked.pass.view, self.ports.now());
+        let too_soon = tracking.join_attempts.is_some_and(|attempts| now.since_ms(attempts.last) < JOIN_RETRY_MS);
+        if view.writable.value != Some(true) || self.pending_recovery(view).is_some() || too_soon {
+            return;
+        }
+        let first = tracking.join_attempts.map_or(now, |attempts| attempts.first);
+        tracking.join_attempts = Some(JoinAttempts { first, last: now });
+        // Keep semi-sync off. A replica must not send ACKs before it is in the persisted set of semi-sync replicas.
+        let semi_sync = policy.semi_sync.map(|_| false);
+        let error = match self.act(tracked, Action::Repoint { source: tracked.primary.clone(), semi_sync }).await {
+            Err(error) => error,
+            Ok(()) if self.elapsed_ms(first) >= REPORT_AFTER_MS => "see its replication errors".to_owned(),
+            Ok(()) => return,
+        };
+        // After the timeout, mark the rebuild as failed so that it no longer blocks other rebuilds. The attempts to
+        // rejoin continue.
+        let state = if self.elapsed_ms(first) >= JOIN_TIMEOUT_MS { State::Failed } else { tracked.rebuild.state };
+        self.report(tracked, state, format!("it is copied, and does not replicate: {error}")).await;
+    }
+
+    /// Gives a cloned server that replicates the settings of a replica, and then clears its rebuild entry.
+    async fn complete(&self, tracked: &Tracked<'_, P>, recipient: &Observation) {
+        let (key, addr) = (&self.key, tracked.addr);
+        if recipient.settings.offline_mode || !recipient.settings.super_read_only {
+            drop(self.act(tracked, Action::SetReadOnly).await);
+        } else if self.persist(addr, Some(tracked.rebuild), None).await {
+            let donor = tracked.rebuild.donor.as_ref().map(ToString::to_string).unwrap_or_default();
+            tracing::info!(cluster = %key, server = %addr, donor, "{key}: {addr} is rebuilt and replicates");
+        }
+    }
+
+    /// Persists a new state and message for a rebuild that has begun.
+    async fn report(&self, tracked: &Tracked<'_, P>, state: State, message: String) {
+        let updated = Rebuild { state, message, ..tracked.rebuild.clone() };
+        self.persist(tracked.addr, Some(tracked.rebuild), Some(&updated)).await;
+    }
+
+    /// Restores `super_read_only`, which is turned off for the clone. Returns whether that succeeded.
+    async fn restore_super_read_only(&self, tracked: &Tracked<'_, P>, session: &mut P::Session) -> bool {
+        if !self.is_leader() {
+            return false;
+        }
+        let (addr, uuid) = (tracked.addr, tracked.rebuild.uuid.as_deref().unwrap_or_default());
+        let result = self.ports.restore_super_read_only(session, uuid).await;
+        if let Err(error) = &result {
+            tracing::warn!(cluster = %self.key, server = %addr, "{addr} is not super_read_only: {error}");
+        }
+        result.is_ok()
+    }
+
+    /// Executes an action on the server, and returns the error text if it fails. Does nothing and returns `Ok` if this
+    /// process is not the leader or the cluster is paused.
+    async fn act(&self, tracked: &Tracked<'_, P>, action: Action) -> Result<(), String> {
+        if !self.is_leader() || tracked.pass.spec().policy.paused {
+            return Ok(());
+        }
+        let (addr, name) = (tracked.addr, action.name());
+        tracing::info!(cluster = %self.key, server = %addr, "{addr}: {name}: it is being rebuilt");
+        let result = Box::pin(self.ports.act(addr, action, ACTION_MS)).await;
+        result.map(drop).map_err(|error| {
+            tracing::warn!(cluster = %self.key, server = %addr, "{addr}: {name}: {error}");
+            error.to_string()
+        })
+    }
+}
