@@ -24,8 +24,8 @@ if [ -n "$first" ]; then
 fi
 failed=0
 # First seed of a kind, and its share of a hundred. Those first in which most goes wrong.
-for kind in 140000000:10 120000000:5 130000000:5 110000000:5 100000000:5 60000000:10 50000000:10 40000000:5 30000000:5 20000000:10 \
-  10000000:10 140000:10 1:10; do
+for kind in 150000000:5 140000000:10 120000000:5 130000000:5 110000000:5 100000000:5 60000000:10 50000000:10 40000000:5 30000000:5 20000000:10 \
+  10000000:10 140000:10 1:5; do
   share=$((seeds * ${kind#*:} / 100))
   [ "$share" = 0 ] || sweep "$share" "${kind%:*}" || failed=1
 done

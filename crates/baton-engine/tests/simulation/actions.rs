@@ -33,7 +33,7 @@ use super::{
 pub struct Connection {
     sim: Arc<Sim>,
     operator: usize,
-    server: usize,
+    pub(super) server: usize,
     pub(super) id: u64,
     /// Expiry of the connection's promotion lock, on this process's clock.
     claim: Option<Mono>,

@@ -23,6 +23,8 @@ use baton_core::{
 };
 use baton_engine::{facts::History, ports::JournalError};
 
+use super::quarantine::Quarantine;
+
 /// Precondition under which a record is written.
 #[derive(Debug, Clone)]
 pub enum Ground {
@@ -61,6 +63,11 @@ pub struct Api {
     pub members: Option<Membership>,
     /// `status.primaryWorkload`.
     pub workload: Option<Recorded>,
+    pub quarantine: Quarantine,
+    /// The export Jobs by name, and whether each has succeeded.
+    pub exports: BTreeMap<String, bool>,
+    /// `spec.paused`.
+    pub paused: bool,
     lease: Option<Lease>,
     version: u64,
     /// Number of writes, not counting those of the Lease.
@@ -107,6 +114,9 @@ impl Api {
             known: BTreeSet::new(),
             members: None,
             workload: None,
+            quarantine: Quarantine::default(),
+            exports: BTreeMap::new(),
+            paused: false,
             lease: Some(released()),
             version: 0,
             writes: 0,

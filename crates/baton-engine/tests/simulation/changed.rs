@@ -123,7 +123,7 @@ fn moment(random: &mut Random) -> When {
 }
 
 /// Removes all planned faults except switchovers, and all settings that could leave the cluster waiting for a user.
-fn calm(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
+pub fn calm(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     by_the_book(fleet);
     fleet.servers.iter_mut().for_each(|server| server.hidden = false);
     plan.retain(|fault| matches!(fault.kind, Kind::SwitchOver(_)));
@@ -140,6 +140,7 @@ pub struct Wishes {
     /// The pods that have an address, or `None` if the spec lists servers by address.
     pods: Option<BTreeMap<ServerAddr, ServerFacts>>,
     maintenance: BTreeSet<ServerAddr>,
+    paused: bool,
 }
 
 impl Wishes {
@@ -148,6 +149,7 @@ impl Wishes {
             policy.servers.clone_from(pods);
         }
         policy.maintenance.clone_from(&self.maintenance);
+        policy.paused = self.paused;
     }
 }
 
@@ -170,6 +172,7 @@ impl State {
             pods: self.changes.pods.then(|| named.map(pod).collect()),
             // Maintenance is specified by address, as in a real spec.
             maintenance: self.resting().map(|server| addr_of(server, 0)).into_iter().collect(),
+            paused: self.api.paused,
         }
     }
 

@@ -27,6 +27,9 @@ pub fn always(state: &mut State) {
     epochs_grow(state);
     routed_was_opened(state);
     state.check_promise();
+    if state.rebuilds.enabled {
+        state.observe_rebuilds();
+    }
     if state.checked_writes != state.api.writes {
         state.checked_writes = state.api.writes;
         records_say_why(state, |record| record.phase.finished());
@@ -226,7 +229,8 @@ fn leads_to(state: &State, server: usize, primary: usize) -> bool {
 
 /// Checks whether the status reports any problem for a server.
 fn is_told(view: &ClusterView, addr: &ServerAddr) -> bool {
-    let problems = view.servers.iter().any(|server| server.addr == *addr && !server.problems.is_empty());
+    let problems =
+        view.servers.iter().any(|server| server.addr == *addr && (server.rebuilding || !server.problems.is_empty()));
     let not_replicating = view.replicating.value != Some(true) && view.replicating.message.contains(&addr.to_string());
     problems || not_replicating || view.analyses.iter().any(|analysis| analysis.server == *addr)
 }

@@ -9,14 +9,19 @@ pub struct Coverage {
     pub feed_moved: bool,
     pub readers_shown: bool,
     pub relay_logs_lost: bool,
+    pub rebuilt: bool,
+    pub clone_interrupted: bool,
 }
 
 pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
+pub const REBUILT: &str = "an old primary was rebuilt and replicates";
+pub const CLONE_INTERRUPTED: &str = "an interrupted clone left a server empty";
 
 impl Fleet {
     /// Returns every situation, and whether this run reached it.
     pub fn situations(&self) -> Vec<(&'static str, bool)> {
-        let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost } = self.coverage;
+        let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost, rebuilt, clone_interrupted } =
+            self.coverage;
         let first = &self.servers[0];
         let replaced = self.servers[1..].iter().any(|server| server.opened > 0);
         let dropped = self.servers.iter().any(|server| !server.without_rows.is_empty());
@@ -31,6 +36,8 @@ impl Fleet {
             ("the primary changed while a filtered replica lacked rows", replaced && dropped),
             ("the primary changed on MariaDB", replaced && first.mariadb),
             ("MariaDB discarded a relay log with confirmed writes", relay_logs_lost),
+            (REBUILT, rebuilt),
+            (CLONE_INTERRUPTED, clone_interrupted),
         ]
     }
 }

@@ -120,6 +120,8 @@ pub enum When {
     Statement(u64),
     /// Right after a server is made writable for the nth time in the run, before the executor receives the response.
     Opening(u64),
+    /// This many milliseconds after the first rebuild is persisted as running.
+    Rebuild(u64),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -162,7 +164,7 @@ impl State {
         let number = self.faults.statements;
         let opened = std::mem::replace(&mut self.faults.openings, self.fleet.openings) < self.fleet.openings;
         let due = |fault: &Fault| match fault.when {
-            When::At(_) => false,
+            When::At(_) | When::Rebuild(_) => false,
             When::Statement(at) => at == number,
             When::Opening(at) => opened && at == self.fleet.openings,
         };
@@ -308,8 +310,9 @@ impl State {
         self.restart_crashed_feed(primary);
         let life = self.fleet.servers[primary].life;
         for server in 0..self.fleet.servers.len() {
+            let ordinary = server != primary && !self.is_rebuilding(server);
             let found = &mut self.fleet.servers[server];
-            if server != primary && found.runs() && found.channel.is_none() && found.log().is_empty() {
+            if ordinary && found.runs() && found.channel.is_none() && found.log().is_empty() {
                 found.channel = Some(Channel { life, ..following(primary) });
                 found.idle = true;
             }
@@ -320,7 +323,7 @@ impl State {
             let found = &self.fleet.servers[server];
             let half =
                 |channel: &Channel| channel.receiver != Receiver::Stopped && !channel.applier && !channel.applier_error;
-            if found.runs() && (found.idle || found.channel.as_ref().is_some_and(half)) {
+            if found.runs() && !self.is_rebuilding(server) && (found.idle || found.channel.as_ref().is_some_and(half)) {
                 self.fleet.start_receiver(server);
                 self.fleet.start_applier(server);
             }

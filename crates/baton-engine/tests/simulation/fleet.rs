@@ -43,6 +43,8 @@ pub enum Event {
     Client,
     /// The source of the outside feed commits a transaction.
     Feed,
+    /// The clone into this server takes its next step.
+    Clone(usize),
     /// The fault with this index in the plan starts. `Undo` ends it.
     Fault(usize),
     Undo(usize),

@@ -63,7 +63,10 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     let ports = Arc::new(Ports::new(Arc::clone(&sim), Arc::clone(&process)));
     let (looks, seen) = mpsc::channel(LOOKS);
     let (watching_sender, watching) = watch::channel(Watching::default());
-    sim.with(|state| state.wishes().write(&mut policy));
+    sim.with(|state| {
+        state.wishes().write(&mut policy);
+        policy.rebuilding = state.api.quarantine.unusable(state.api.primary.as_ref());
+    });
     let mut carrier = Carrier::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
     carrier.restore_workload(sim.with(|state| state.api.workload.clone()).as_ref());
     let mut tasks = Vec::new();

@@ -247,6 +247,9 @@ impl Fleet {
     /// Checks the invariants when a server is made writable under a promotion lock for the epoch `reign`.
     pub fn judge_opening(&mut self, index: usize, reign: Epoch) {
         self.check_rows(index);
+        if self.servers[index].has_partial_clone() {
+            self.fail(|| format!("rebuild: server {index} has an incomplete clone and is made writable"));
+        }
         let newest = self.newest_epoch(index);
         if newest != reign {
             self.fail(|| format!("I8: {index} is opened for epoch {reign} and shows {newest}"));

@@ -17,17 +17,18 @@
     clippy::print_stdout
 )]
 
+mod rebuild_tests;
 #[path = "world.rs"]
 mod world;
 
 use baton_core::gtid::GtidSet;
 use world::{
     aimed::LATER_FROM,
-    coverage::PROMISE_KEPT,
+    coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT},
     run::{self, run},
     scenario::{
         AIMED_FROM, CHANGED_FROM, ERRORS_FROM, FOUND_FROM, INSTALLATIONS_FROM, JOBS_FROM, KEPT_FROM, MORE_FROM,
-        RULED_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
+        REBUILDS_FROM, RULED_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
     },
     sim::State,
     statements::{Answer, Statement},
@@ -80,18 +81,22 @@ fn some_seeds_pass() {
         CHANGED_FROM,
         STALLED_FROM,
         INSTALLATIONS_FROM,
+        REBUILDS_FROM,
     ];
     for first in kinds {
         let swept = sweep::sweep(first..=first + SEEDS / 2, 2);
         unanswered += swept.unanswered.0 + swept.unanswered.1;
         stalled += swept.stalled;
-        if first == INSTALLATIONS_FROM {
-            assert!(swept.situations.values().all(|seeds| *seeds > 0), "a situation was never reached: {swept}");
-        } else {
-            promises += swept.situations[PROMISE_KEPT];
-        }
         let failed = swept.failures.first().map(|(seed, _)| told(*seed));
         assert!(failed.is_none(), "{}", failed.unwrap_or_default());
+        for (situation, seeds) in &swept.situations {
+            let range =
+                if [REBUILT, CLONE_INTERRUPTED].contains(situation) { REBUILDS_FROM } else { INSTALLATIONS_FROM };
+            assert!(first != range || *seeds > 0, "no seed in which {situation}: {swept}");
+        }
+        if first != INSTALLATIONS_FROM {
+            promises += swept.situations[PROMISE_KEPT];
+        }
         let made = swept.failovers + swept.handed_over;
         assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {swept}");
     }
@@ -184,9 +189,11 @@ fn promoting_a_replica_that_has_gtids_without_rows_is_detected() {
 
 #[test]
 fn same_seed_gives_the_same_run() {
-    let (first, second) = (run(3, true), run(3, true));
-    assert!(first.log.len() > 100, "{}", first.log.len());
-    assert_eq!(first.log, second.log);
+    for seed in [3, REBUILDS_FROM + 1] {
+        let (first, second) = (run(seed, true), run(seed, true));
+        assert!(first.log.len() > 100, "{}", first.log.len());
+        assert_eq!(first.log, second.log);
+    }
 }
 
 /// Runs the seed in `BATON_SEED` and prints its log.

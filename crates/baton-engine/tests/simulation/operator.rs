@@ -20,6 +20,7 @@ use baton_core::{
 use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
     facts::{Desired, History},
+    rebuild,
     watching::Watching,
 };
 use futures::FutureExt;
@@ -33,6 +34,8 @@ use super::{
     changed::Wishes,
     ports::Ports,
     probes::{self, Pace},
+    quarantine::Quarantine,
+    rebuild_port::{Watched, forward_view, report_quarantined},
     sim::{Sim, State, pause},
 };
 
@@ -169,19 +172,26 @@ type Started = (JoinHandle<()>, Vec<JoinHandle<()>>);
 /// Starts the tasks of a process. Returns the election task and the other tasks. The election task ends when leadership
 /// is lost, which ends the process.
 fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Policy) -> Started {
-    let (desired, history, probed) = sim.with(|state| {
+    let (desired, quarantine, history, probed) = sim.with(|state| {
         let mut policy = policy.clone();
         state.wishes().write(&mut policy);
         let api = &state.api;
         let (semi_sync, known) = (api.members.clone(), api.remembered());
         let probed = state.probed(&policy);
         let new = Desired::new(policy, api.primary.clone(), api.epoch);
-        (Desired { semi_sync, known, workload: api.workload.clone(), ..new }, api.history(state.fleet.now), probed)
+        (
+            Desired { semi_sync, known, workload: api.workload.clone(), ..new },
+            api.quarantine.clone(),
+            api.history(state.fleet.now),
+            probed,
+        )
     });
-    let (desired, desired_receiver) = watch::channel(desired);
+    let desired = ClusterWatch::new(desired, &quarantine);
+    let (desired_receiver, watched) =
+        (desired.engine.subscribe(), desired.rebuild.as_ref().map(watch::Sender::subscribe));
     let (history, history_receiver) = watch::channel(history);
     let (looks, looks_receiver) = mpsc::channel(LOOKS);
-    let (view_sender, view) = watch::channel(None);
+    let (view_sender, mut view) = watch::channel(None);
     let (watching_sender, watching) = watch::channel(Watching::default());
     let ports = Arc::new(Ports::new(Arc::clone(sim), Arc::clone(&process)));
     let inputs = Inputs {
@@ -192,12 +202,22 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     };
     let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
     let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-    let engine = Cluster::new(key, &process.identity, Arc::clone(&ports), inputs, outputs).run();
-    let mut tasks = vec![
+    let engine = Cluster::new(key.clone(), &process.identity, Arc::clone(&ports), inputs, outputs).run();
+    let mut tasks = Vec::new();
+    if let Some(watched) = watched {
+        let ((for_report, reported), (for_rebuild, rebuild_view)) = (watch::channel(None), watch::channel(None));
+        let inputs = rebuild::Inputs { desired: watched, history: history.subscribe(), view: rebuild_view.clone() };
+        tasks.extend([
+            spawn(sim, gate, forward_view(std::mem::replace(&mut view, reported), [for_report, for_rebuild])),
+            spawn(sim, gate, rebuild::run(key, Arc::clone(&ports), inputs)),
+            spawn(sim, gate, report_quarantined(Arc::clone(&ports), rebuild_view)),
+        ]);
+    }
+    tasks.extend([
         spawn(sim, gate, engine),
         spawn(sim, gate, feed(Arc::clone(sim), process.operator, desired, history)),
         spawn(sim, gate, report(Arc::clone(&ports), view)),
-    ];
+    ]);
     let mut paces = Vec::new();
     for server in &probed {
         let (pace, receiver) = watch::channel(Pace::of(server, &Watching::default()));
@@ -252,9 +272,34 @@ async fn lead(sim: Arc<Sim>, process: Arc<Process>) {
     }
 }
 
+/// Delivers the `MysqlCluster` to the cluster's task and, if rebuilds are enabled, to the rebuild task.
+struct ClusterWatch {
+    engine: watch::Sender<Desired>,
+    rebuild: Option<watch::Sender<Arc<Watched>>>,
+}
+
+impl ClusterWatch {
+    fn new(desired: Desired, quarantine: &Quarantine) -> Self {
+        let rebuild = desired.policy.failover.rebuild.then(|| watch::Sender::new(Watched::new(&desired, quarantine)));
+        let watch = Self { engine: watch::Sender::new(desired), rebuild };
+        watch.deliver(quarantine, |_| {});
+        watch
+    }
+
+    fn deliver(&self, quarantine: &Quarantine, change: impl FnOnce(&mut Desired)) {
+        self.engine.send_modify(|desired| {
+            change(desired);
+            desired.policy.rebuilding = quarantine.unusable(desired.primary.as_ref());
+        });
+        if let Some(rebuild) = &self.rebuild {
+            rebuild.send_replace(Watched::new(&self.engine.borrow(), quarantine));
+        }
+    }
+}
+
 /// Simulates the watches, which deliver the API server's state in order after a delay. A lost event is not resent, but
 /// the next event contains its changes.
-async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, history: watch::Sender<History>) {
+async fn feed(sim: Arc<Sim>, operator: usize, desired: ClusterWatch, history: watch::Sender<History>) {
     let (mut seen, mut round, mut shown) = (0, 0_u64, Vec::new());
     let mut wanted = Wishes::default();
     loop {
@@ -271,31 +316,35 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, h
                     api.primary.clone(),
                     api.epoch,
                     api.members.clone(),
-                    (api.remembered(), api.workload.clone()),
+                    (api.remembered(), api.workload.clone(), api.quarantine.clone()),
                     api.history(state.fleet.now),
                     delay_ms,
                     wishes,
                 )
             })
         });
-        let Some((writes, primary, epoch, members, (known, workload), records, delay_ms, wishes)) = read else {
+        let Some((writes, primary, epoch, members, (known, workload, quarantine), records, delay_ms, wishes)) = read
+        else {
             pause(FEED_MS).await;
             continue;
         };
         pause(delay_ms).await;
         (seen, wanted) = (writes, wishes);
         let again = sim.with(|state| state.replay.then(|| state.random.index(shown.len())));
-        if let Some((primary, epoch, members, records)) = again.and_then(|number| shown.get(number).cloned()) {
-            desired
-                .send_modify(|desired| (desired.primary, desired.epoch, desired.semi_sync) = (primary, epoch, members));
+        if let Some((primary, epoch, members, quarantine, records)) =
+            again.and_then(|number| shown.get(number).cloned())
+        {
+            desired.deliver(&quarantine, |desired| {
+                (desired.primary, desired.epoch, desired.semi_sync) = (primary, epoch, members);
+            });
             history.send_replace(records);
             pause(delay_ms).await;
         }
         let lost = || sim.with(|state| state.strikes(state.watch_loses));
         let (cluster_lost, records_lost) = (lost(), lost());
-        shown.push((primary.clone(), epoch, members.clone(), records.clone()));
+        shown.push((primary.clone(), epoch, members.clone(), quarantine.clone(), records.clone()));
         if !cluster_lost {
-            desired.send_modify(|desired| {
+            desired.deliver(&quarantine, |desired| {
                 (desired.primary, desired.epoch, desired.semi_sync, desired.known) = (primary, epoch, members, known);
                 desired.workload = workload;
                 wanted.write(&mut desired.policy);

@@ -62,7 +62,7 @@ impl Ports {
         Arc::clone(&self.scope.lock().unwrap())
     }
 
-    async fn call<R: Send + 'static>(
+    pub(super) async fn call<R: Send + 'static>(
         &self,
         what: &str,
         change: impl FnOnce(&mut Api, u64) -> R + Send + 'static,
@@ -123,7 +123,7 @@ impl Ports {
         let Some(primary) = view.primary.clone() else { return };
         let held = |addr: &ServerAddr| view.quarantined.iter().any(|held| held.server == *addr);
         let known = view.servers.iter().filter(|server| server.discovered);
-        let known = known.filter(|server| server.role != Role::Detached || held(&server.addr));
+        let known = known.filter(|server| server.role != Role::Detached || server.rebuilding || held(&server.addr));
         let shown: Shown = (primary, known.map(|server| server.addr.clone()).collect(), view.workload.clone());
         if self.shown.lock().unwrap().as_ref() == Some(&shown) {
             return;

@@ -8,6 +8,7 @@ use tokio::runtime::Builder;
 use super::{
     check,
     operator::operate,
+    quarantine::Quarantine,
     scenario::Scenario,
     sim::{START_MS, Sim, pause},
 };
@@ -26,6 +27,11 @@ const FEED_MS: u64 = 15_000;
 const IDLE_MS: u64 = 1200;
 /// Time within which a failed housekeeping action is retried, in milliseconds.
 const DUTY_MS: u64 = 4000;
+/// Longest time until the quarantine status stops changing, in milliseconds. A rebuild counts as interrupted after 30 s.
+const REBUILD_MS: u64 = 120_000;
+/// Time for which the quarantine status must be unchanged to count as settled, in milliseconds. It covers an export and
+/// the next evaluation.
+const REBUILD_SETTLED_MS: u64 = 10_000;
 /// Polling interval for the state of the run, in milliseconds.
 const POLL_MS: u64 = 100;
 /// Number of polls between two interventions of the simulated user.
@@ -53,15 +59,20 @@ pub struct Outcome {
 
 /// Runs `seed`. The outcome includes the event log if `log` is set.
 pub fn run(seed: u64, log: bool) -> Outcome {
+    run_with(Scenario::draw(seed, log), observe)
+}
+
+/// Runs a scenario until `script` returns. The result of `script` is the reason why the cluster is not writable.
+pub fn run_with(scenario: Scenario, script: impl AsyncFnOnce(&Sim) -> Option<String>) -> Outcome {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        let Scenario { operators, policy, state } = Scenario::draw(seed, log);
+        let Scenario { operators, policy, state } = scenario;
         let sim = Sim::new(state);
         tokio::spawn(Arc::clone(&sim).pass_time());
         for operator in 0..operators {
             tokio::spawn(operate(Arc::clone(&sim), operator, policy.clone()));
         }
-        let why_not = observe(&sim).await;
+        let why_not = script(&sim).await;
         outcome(&sim, why_not)
     })
 }
@@ -145,6 +156,7 @@ async fn observe(sim: &Sim) -> Option<String> {
 async fn end(sim: &Sim, primary: usize) {
     sim.with(|state| state.writers_rest = true);
     await_feed(sim).await;
+    let quarantine = await_rebuilds(sim).await;
     let since = sim.now();
     let deadline = since + CONVERGE_MS;
     let same = until(sim, deadline, |state| {
@@ -169,10 +181,34 @@ async fn end(sim: &Sim, primary: usize) {
     pause(IDLE_MS).await;
     sim.with(|state| {
         let written = state.api.writes - before;
-        if written > 0 && state.api.unfinished().is_none() {
+        // A blocked rebuild is evaluated with a long backoff, so it may have started only now.
+        if written > 0 && state.api.unfinished().is_none() && state.api.quarantine == quarantine {
             state.fleet.fail(|| format!("I12: {written} writes of an idle cluster"));
         }
     });
+}
+
+/// Waits until no rebuild is running and the quarantine status has settled, checks that status, and returns it.
+async fn await_rebuilds(sim: &Sim) -> Quarantine {
+    let (mut quarantine, began) = (Quarantine::default(), sim.now());
+    if sim.with(|state| !state.rebuilds.enabled) {
+        return quarantine;
+    }
+    let mut changed = began;
+    let settled = until(sim, began + REBUILD_MS, |state| {
+        let now = state.fleet.now;
+        if ((now - began) / POLL_MS).is_multiple_of(TEND_POLLS) {
+            state.tend();
+        }
+        if quarantine != state.api.quarantine {
+            (quarantine, changed) = (state.api.quarantine.clone(), now);
+        }
+        let settled = quarantine.entries.is_empty() || now >= changed + REBUILD_SETTLED_MS;
+        (settled && quarantine.running().is_none()).then_some(())
+    });
+    settled.await;
+    sim.with(super::sim::State::check_rebuild_outcomes);
+    quarantine
 }
 
 /// Waits until the outside feed, if there is one, runs on only the primary.
@@ -219,7 +255,7 @@ async fn settle(sim: &Sim, primary: usize) {
 }
 
 /// Polls until `condition` returns a value. Returns `None` if an invariant is violated or the deadline passes.
-async fn until<R>(
+pub async fn until<R>(
     sim: &Sim,
     deadline: u64,
     mut condition: impl FnMut(&mut super::sim::State) -> Option<R>,

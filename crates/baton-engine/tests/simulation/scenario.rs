@@ -11,6 +11,7 @@ use super::{
     installation,
     promise::OUTAGE_MS,
     random::Random,
+    rebuilds::{self, Rebuilds},
     server::{Config, Server, addr},
     sim::{START_MS, Seat, State},
     statements::following,
@@ -47,6 +48,8 @@ pub const STALLED_FROM: u64 = 130_000_000;
 /// First seed with outside feeds, binlog readers, filters and MariaDB. These replace the changes of `CHANGED_FROM` and
 /// `STALLED_FROM`.
 pub const INSTALLATIONS_FROM: u64 = 140_000_000;
+/// First seed in which Baton rebuilds old primaries. This replaces the set-ups of `INSTALLATIONS_FROM`.
+pub const REBUILDS_FROM: u64 = 150_000_000;
 
 /// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;
@@ -100,10 +103,16 @@ impl Scenario {
             rule(&mut Random::new(!seed.rotate_left(8)), &fleet, &mut policy, &mut plan);
         }
         let changes = changes(seed, &mut fleet, &mut policy, &mut plan);
-        let long_outage = seed >= INSTALLATIONS_FROM
+        let long_outage = (INSTALLATIONS_FROM..REBUILDS_FROM).contains(&seed)
             && installation::draw(&mut Random::new(seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan);
+        let rebuilds = match seed {
+            REBUILDS_FROM.. => {
+                Rebuilds::draw(&mut Random::new(!seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan)
+            }
+            _ => Rebuilds::default(),
+        };
         let mut state = State::new(fleet, Api::new(addr(0)), operators, Faults::planned(plan), random, log);
-        (state.changes, state.long_outage) = (changes, long_outage);
+        (state.changes, state.long_outage, state.rebuilds) = (changes, long_outage, rebuilds);
         state.block_ms = policy.failover.block_ms;
         state.bare_wipes = seed >= BARE_FROM;
         if seed >= JOBS_FROM {
@@ -112,18 +121,28 @@ impl Scenario {
             state.seats.push(Seat::default());
         }
         state.ends_well = aim.is_some_and(|aim| aim.ends_well) || state.changes.calm;
-        for number in 0..state.faults.plan.len() {
-            if let When::At(at) = state.faults.plan[number].when {
-                state.fleet.after(at, Event::Fault(number));
-            }
-        }
-        state.fleet.after(100, Event::Client);
-        state.fleet.after(WARM_MS + if long_outage { OUTAGE_MS } else { FAULTY_MS + HEAL_MS }, Event::Heal);
+        schedule(&mut state);
         let faults = state.faults.plan.clone();
         state.say(|| format!("seed {seed}: {servers} servers, {operators} operators, W {wait_count}, {tier:?}"));
         faults.iter().for_each(|fault| state.say(|| format!("planned: {fault:?}")));
         Self { operators, policy, state }
     }
+}
+
+/// Queues the faults that start at a fixed time, the first client, and the end of all faults.
+fn schedule(state: &mut State) {
+    for (number, fault) in state.faults.plan.iter().enumerate() {
+        if let When::At(at) = fault.when {
+            state.fleet.after(at, Event::Fault(number));
+        }
+    }
+    state.fleet.after(100, Event::Client);
+    let heal_ms = match () {
+        () if state.long_outage => OUTAGE_MS,
+        () if state.rebuilds.enabled => rebuilds::HEAL_MS,
+        () => FAULTY_MS + HEAL_MS,
+    };
+    state.fleet.after(WARM_MS + heal_ms, Event::Heal);
 }
 
 fn changes(seed: u64, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Changes {
@@ -361,7 +380,7 @@ pub fn target(random: &mut Random) -> Target {
     }
 }
 
-fn anything(random: &mut Random) -> Fault {
+pub fn anything(random: &mut Random) -> Fault {
     let whom = target(random);
     let kind = match random.below(20) {
         0..3 => Kind::Kill(whom),

@@ -14,7 +14,7 @@ use baton_core::{
     version::Version,
 };
 
-use super::feed::Feed;
+use super::{cloning::CloneJob, feed::Feed};
 
 pub fn addr(index: usize) -> ServerAddr {
     addr_of(index, 0)
@@ -105,6 +105,8 @@ pub struct Session {
     pub deadline: Option<i64>,
     /// The empty transaction that this session has committed or is committing.
     pub wrote: Option<GtidSet>,
+    /// Whether the session holds the lock `baton.rebuild`.
+    pub rebuild_lock: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -168,6 +170,9 @@ pub struct Server {
     pub drops_rows: bool,
     /// Transactions that the server has applied, or will apply, without their rows.
     pub without_rows: GtidSet,
+    /// Whether `super_read_only` was on at boot and has not been set since, not even to the same value.
+    pub read_only_since_boot: bool,
+    pub clone: Option<CloneJob>,
 }
 
 impl Server {
@@ -213,6 +218,8 @@ impl Server {
             filters: Filters::default(),
             drops_rows: false,
             without_rows: GtidSet::default(),
+            read_only_since_boot: false,
+            clone: None,
         }
     }
 
@@ -258,6 +265,7 @@ impl Server {
         self.lock = None;
         (self.arrived, self.begun) = (0, 0);
         self.last_source = None;
+        self.interrupt_clone();
         if let Some(feed) = &mut self.feed {
             (feed.crashed, feed.running) = (feed.crashed || feed.running, false);
         }
@@ -290,7 +298,7 @@ impl Server {
     pub fn boot(&mut self) {
         self.power = Power::Running;
         let fenced = self.config.boots_fenced || self.channel.is_some();
-        (self.read_only, self.super_read_only) = (fenced, fenced);
+        (self.read_only, self.super_read_only, self.read_only_since_boot) = (fenced, fenced, fenced);
         self.offline = false;
         self.source_side = self.config.source_side;
         self.life += usize::from(std::mem::take(&mut self.leaves));

@@ -29,6 +29,7 @@ use super::{
     operator::{Gate, Process},
     promise::Promise,
     random::Random,
+    rebuilds::Rebuilds,
     server::Power,
     statements::{Answer, Statement},
 };
@@ -94,6 +95,7 @@ pub struct State {
     /// Whether every server must replicate at the end, even if the status reports a problem for it.
     pub ends_well: bool,
     pub changes: Changes,
+    pub rebuilds: Rebuilds,
     /// Whether a server with a new disk may also lose its replication configuration.
     pub bare_wipes: bool,
     pub writers_rest: bool,
@@ -132,6 +134,7 @@ impl State {
             block_ms: 0,
             ends_well: false,
             changes: Changes::default(),
+            rebuilds: Rebuilds::default(),
             bare_wipes: false,
             writers_rest: false,
             healed: false,
@@ -394,6 +397,7 @@ impl State {
             Event::Undo(number) => self.undo(number),
             Event::Boot(server) => self.boot(server),
             Event::Feed => self.advance_feed(),
+            Event::Clone(server) => self.advance_clone(server),
             Event::Heal if self.healed => {}
             Event::Heal => self.heal(),
         }

@@ -7,10 +7,12 @@ use baton_core::{
     gtid::GtidSet,
     id::Epoch,
     observation::{Downstream, Observation, Receiver},
+    rebuild::{Copying, Facts},
     rules::{Rule, holds},
 };
 
 use super::{
+    cloning::CloneStatement,
     feed::Change,
     fleet::Fleet,
     mariadb,
@@ -63,6 +65,7 @@ pub enum Statement {
     /// Sets the replication source, given by its server index and pod generation.
     ChangeSource(usize, usize),
     Feed(Change),
+    Clone(CloneStatement),
 }
 
 #[derive(Debug)]
@@ -72,6 +75,8 @@ pub enum Answer {
     Epoch(Epoch),
     Holds(bool),
     Seen(Box<Observation>),
+    Facts(Box<Facts>),
+    CloneStatus(Option<Copying>),
     Refused(u16, &'static str),
     /// The connection was closed or refused.
     Gone,
@@ -105,6 +110,7 @@ impl Fleet {
                 _ => Answer::Done,
             },
             Statement::Feed(change) => self.change_feed(index, *change),
+            Statement::Clone(statement) => self.execute_clone(index, session, statement),
             Statement::Offline(on) => self.offline(index, *on),
             Statement::ReadOnly => self.read_only(index, since),
             Statement::BlockWrites => self.read_only(index, since + LOCK_WAIT_MS - BLOCK_WAIT_MS),
@@ -121,6 +127,7 @@ impl Fleet {
             }
             Statement::AdministratorsOnly => {
                 (self.servers[index].read_only, self.servers[index].super_read_only) = (true, false);
+                self.servers[index].read_only_since_boot = false;
                 Answer::Done
             }
             _ => self.claim(index, session, statement),
@@ -173,7 +180,7 @@ impl Fleet {
 
     /// Sets `offline_mode`. Enabling it disconnects replicas and clients, without confirming the clients' waiting
     /// commits (M3).
-    fn offline(&mut self, index: usize, on: bool) -> Answer {
+    pub fn offline(&mut self, index: usize, on: bool) -> Answer {
         self.servers[index].offline = on;
         if on {
             self.cut_off_clients(index);
@@ -198,6 +205,7 @@ impl Fleet {
             return Answer::Refused(1205, "lock wait timeout exceeded");
         }
         (self.servers[index].read_only, self.servers[index].super_read_only) = (true, true);
+        self.servers[index].read_only_since_boot = false;
         Answer::Done
     }
 
@@ -310,7 +318,7 @@ impl Fleet {
             {
                 let reign = own.epoch.unwrap_or_default();
                 (server.read_only, server.super_read_only, server.offline) = (false, false, false);
-                server.reign = reign;
+                (server.reign, server.read_only_since_boot) = (reign, false);
                 self.openings += 1;
                 server.opened = self.openings;
                 self.one_of_a_reign(index, reign);

@@ -1,0 +1,77 @@
+//! Tests of the rebuild invariants themselves, and of rebuild scenarios that take too long for a seed.
+
+use std::collections::BTreeSet;
+
+use baton_core::{id::Epoch, membership::Membership};
+
+use super::world::{
+    faults::When,
+    run::{run_with, until},
+    scenario::{REBUILDS_FROM, Scenario},
+    server::{addr, one},
+    sim::{Sim, State},
+};
+
+/// A seed in which server 0 is rebuilt after the first failover.
+const SEED: u64 = REBUILDS_FROM + 2;
+/// Time within which each stage of that rebuild is reached, in milliseconds.
+const STAGE_MS: u64 = 60_000;
+
+/// Runs `SEED` without faults during the rebuild. Calls `script` once the clone has emptied server 0, and returns the
+/// first invariant violation.
+fn during_clone(script: impl AsyncFnOnce(&Sim)) -> Option<String> {
+    let mut scenario = Scenario::draw(SEED, false);
+    for fault in scenario.state.faults.plan.iter_mut().filter(|fault| matches!(fault.when, When::Rebuild(_))) {
+        fault.when = When::Statement(u64::MAX);
+    }
+    (scenario.state.rebuilds.clone_ms, scenario.policy.failover.rebuild_timeout_ms) = (3000, STAGE_MS);
+    let outcome = run_with(scenario, async |sim| {
+        wait_for(sim, "the clone", |state| state.fleet.servers[0].has_partial_clone()).await;
+        script(sim).await;
+        None
+    });
+    outcome.failure
+}
+
+async fn wait_for(sim: &Sim, what: &str, condition: impl Fn(&State) -> bool) {
+    let reached = until(sim, sim.now() + STAGE_MS, |state| condition(state).then_some(())).await;
+    assert!(reached.is_some(), "timed out waiting for {what}: {:?}", sim.with(|state| state.fleet.broken.clone()));
+}
+
+/// Starts a clone into `server` that bypasses the operator and the server's own check.
+fn force_clone(state: &mut State, server: usize) {
+    let donor = (1..3).find(|donor| *donor != server).unwrap();
+    state.fleet.start_clone(server, 0, donor);
+    state.advance_clone(server);
+}
+
+#[test]
+fn checker_detects_a_bad_clone() {
+    type Violation = fn(&mut State);
+    let cases: [(&str, Violation); 7] = [
+        ("which is the primary", |state| force_clone(state, state.primary())),
+        ("which is writable", |state| {
+            state.fleet.servers[0].read_only = false;
+            force_clone(state, 0);
+        }),
+        ("which has the only copy of", |state| {
+            state.fleet.servers[0].executed = one(0, 1_000_000);
+            force_clone(state, 0);
+        }),
+        ("which has confirmed writes", |state| {
+            state.fleet.servers[0].executed = state.rebuilds.exported.clone();
+            state.fleet.acknowledged = state.rebuilds.exported.clone();
+            force_clone(state, 0);
+        }),
+        ("which was already cloned", |state| force_clone(state, 0)),
+        ("incomplete clone and is made writable", |state| state.fleet.judge_opening(0, Epoch(2))),
+        ("incomplete clone and is persisted as a semi-sync replica", |state| {
+            let members = state.api.members.clone().unwrap();
+            state.api.members = Some(Membership { ackers: BTreeSet::from([addr(0)]), ..members });
+        }),
+    ];
+    for (expected, violate) in cases {
+        let failure = during_clone(async |sim| sim.with(violate)).unwrap_or_default();
+        assert!(failure.starts_with("rebuild: ") && failure.contains(expected), "{expected}: {failure:?}");
+    }
+}
