@@ -45,17 +45,20 @@ pub(super) struct Tracking {
     /// Reason why the server refused the clone, in the case that `super_read_only` may have been left off.
     unrestored: Option<String>,
     join_attempts: Option<JoinAttempts>,
+    /// Time of the previous pass.
+    previous_pass: Mono,
 }
 
 /// Times of the first and the latest attempt to make a cloned server a replica.
 #[derive(Clone, Copy)]
 struct JoinAttempts {
+    /// Start of the timeouts. It moves forward by the time for which the cluster is paused.
     first: Mono,
     last: Mono,
 }
 
 impl Tracking {
-    fn new(server: ServerAddr) -> Self {
+    fn new(server: ServerAddr, now: Mono) -> Self {
         Self {
             server,
             idle_since: None,
@@ -63,6 +66,15 @@ impl Tracking {
             clone_error: None,
             unrestored: None,
             join_attempts: None,
+            previous_pass: now,
+        }
+    }
+
+    /// Starts a pass. No attempt to join is made while the cluster is paused, so that time does not count.
+    fn begin_pass(&mut self, now: Mono, paused: bool) {
+        let passed_ms = now.since_ms(std::mem::replace(&mut self.previous_pass, now));
+        if paused && let Some(attempts) = &mut self.join_attempts {
+            attempts.first = attempts.first.plus_ms(passed_ms);
         }
     }
 }
@@ -87,7 +99,8 @@ impl<P: RebuildPort> Controller<P> {
     /// Advances the rebuild of `addr`. For a failed rebuild, checks whether a user has repaired the server.
     pub(super) async fn track(&mut self, pass: &Pass<P>, addr: &ServerAddr, rebuild: &Rebuild) {
         let known = self.tracking.take().filter(|tracking| tracking.server == *addr);
-        let mut tracking = known.unwrap_or_else(|| Tracking::new(addr.clone()));
+        let mut tracking = known.unwrap_or_else(|| Tracking::new(addr.clone(), self.ports.now()));
+        tracking.begin_pass(self.ports.now(), pass.spec().policy.paused);
         match self.take_clone_result(addr) {
             Some(Err(CloneError::Refused(reason))) => {
                 return self.persist_refusal(addr, Some(rebuild), &Refusal::Waits(reason)).await;
@@ -284,7 +297,7 @@ impl<P: RebuildPort> Controller<P> {
     async fn join(&self, tracked: &Tracked<'_, P>, tracking: &mut Tracking) {
         let (policy, view, now) = (tracked.pass.spec().policy, &tracked.pass.view, self.ports.now());
         let too_soon = tracking.join_attempts.is_some_and(|attempts| now.since_ms(attempts.last) < JOIN_RETRY_MS);
-        if view.writable.value != Some(true) || self.pending_recovery(view).is_some() || too_soon {
+        if policy.paused || view.writable.value != Some(true) || self.pending_recovery(view).is_some() || too_soon {
             return;
         }
         let first = tracking.join_attempts.map_or(now, |attempts| attempts.first);

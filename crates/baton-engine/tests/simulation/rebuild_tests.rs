@@ -2,14 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use baton_core::{id::Epoch, membership::Membership};
+use baton_core::{
+    id::Epoch,
+    membership::Membership,
+    rebuild::{Rebuild, State as RebuildState},
+};
 
 use super::world::{
     faults::When,
     run::{run_with, until},
     scenario::{REBUILDS_FROM, Scenario},
     server::{addr, one},
-    sim::{Sim, State},
+    sim::{Sim, State, pause},
 };
 
 /// A seed in which server 0 is rebuilt after the first failover.
@@ -74,4 +78,28 @@ fn checker_detects_a_bad_clone() {
         let failure = during_clone(async |sim| sim.with(violate)).unwrap_or_default();
         assert!(failure.starts_with("rebuild: ") && failure.contains(expected), "{expected}: {failure:?}");
     }
+}
+
+fn entry(state: &State) -> Option<Rebuild> {
+    state.api.quarantine.entries.get(&addr(0))?.rebuild.clone()
+}
+
+/// The applier of the cloned server fails, so the 10-minute timeout starts. The cluster is then paused for longer.
+#[test]
+fn join_timeout_does_not_run_while_the_cluster_is_paused() {
+    let failure = during_clone(async |sim| {
+        sim.with(|state| state.fleet.servers[0].poisoned = true);
+        let applier_failed = |state: &State| state.fleet.servers[0].channel.as_ref().is_some_and(|it| it.applier_error);
+        wait_for(sim, "the first attempt to join", applier_failed).await;
+        sim.with(|state| (state.api.paused, state.writers_rest) = (true, true));
+        pause(610_000).await;
+        let during_pause = sim.with(|state| entry(state)).unwrap();
+        assert_eq!(during_pause.state, RebuildState::Running);
+        sim.with(|state| state.api.paused = false);
+        pause(15_000).await;
+        assert_eq!(sim.with(|state| entry(state)), Some(during_pause), "the pause counted toward the timeout");
+        sim.with(|state| state.mend(0));
+        wait_for(sim, "the end of the rebuild", |state| entry(state).is_none()).await;
+    });
+    assert_eq!(failure, None);
 }
