@@ -192,40 +192,40 @@ const RECIPIENT_RIGHTS: [&str; 3] = ["CLONE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "C
 ///
 /// # Errors
 /// [`Refusal`] with the first precondition that fails.
-pub fn plan(scene: &Scene<'_>) -> Result<Plan, Refusal> {
-    wanted(scene)?;
-    let (primary_addr, primary) = primary(scene)?;
-    let one = scene.one;
-    let recipient = look_of(scene, &one.server)?;
-    closed(scene, recipient)?;
-    let promoted = lonely(scene, recipient)?;
-    let found =
+pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
+    wanted(inputs)?;
+    let (primary_addr, primary) = primary(inputs)?;
+    let entry = inputs.one;
+    let recipient = probe_of(inputs, &entry.server)?;
+    check_read_only(inputs, recipient)?;
+    let promoted = check_identity(inputs, recipient)?;
+    let errant =
         extra(&recipient.look, &primary.look).ok_or_else(|| waits("the servers were not looked at in order"))?;
-    let wanted = one.extra.as_ref().ok_or_else(|| waits("its transactions may become more"))?;
-    if found != *wanted || found.is_empty() {
+    let exported = entry.extra.as_ref().ok_or_else(|| waits("its transactions may become more"))?;
+    if errant != *exported || errant.is_empty() {
         return Err(waits("what it has alone is not what is saved: it has become more, or less"));
     }
-    received(recipient, primary)?;
-    if !promoted.contains(&recipient.look.executed.subtract(&found)) {
+    check_relay_log(recipient, primary)?;
+    if !promoted.contains(&recipient.look.executed.subtract(&errant)) {
         return Err(Refusal::Doubt(REJOINED.to_owned()));
     }
     if recipient.facts.stopped {
-        return Err(Refusal::Doubt(STOPPED.to_owned()));
+        return Err(Refusal::Doubt(CLEAN_SHUTDOWN.to_owned()));
     }
-    plugged(&one.server, &recipient.facts)?;
-    lacks(&one.server, &recipient.facts, &RECIPIENT_RIGHTS, true)?;
-    if scene.verify && !recipient.facts.checks_certificates {
+    check_plugin(&entry.server, &recipient.facts)?;
+    check_privileges(&entry.server, &recipient.facts, &RECIPIENT_RIGHTS, true)?;
+    if inputs.verify && !recipient.facts.checks_certificates {
         return Err(Refusal::Unfit(format!(
             "{} has no certificates to check the other server with, as spec.tls demands: set ssl_ca there",
-            one.server
+            entry.server
         )));
     }
-    let (donor, note) = donor::choose(scene, recipient, (primary_addr, primary))?;
+    let (donor, note) = donor::choose(inputs, recipient, (primary_addr, primary))?;
     Ok(Plan {
-        recipient: one.server.clone(),
+        recipient: entry.server.clone(),
         uuid: recipient.look.identity.uuid.clone(),
-        allowed: primary.look.executed.union(&found),
-        extra: found,
+        allowed: primary.look.executed.union(&errant),
+        extra: errant,
         donor: donor.clone(),
         note,
     })
@@ -235,37 +235,37 @@ pub fn plan(scene: &Scene<'_>) -> Result<Plan, Refusal> {
 ///
 /// # Errors
 /// [`Refusal::Waits`] with the first precondition that fails.
-pub fn wanted(scene: &Scene<'_>) -> Result<(), Refusal> {
-    let (policy, one) = (scene.policy, scene.one);
+pub fn wanted(inputs: &Scene<'_>) -> Result<(), Refusal> {
+    let (policy, entry) = (inputs.policy, inputs.one);
     let reason = match () {
         () if !policy.failover.rebuild => "failover.rebuild is Never".to_owned(),
         () if policy.failover.old_primary != OldPrimary::Rejoin => "failover.oldPrimary is not Rejoin".to_owned(),
         () if policy.paused => "the cluster is paused".to_owned(),
-        () if policy.maintenance.contains(&one.server) => "it is under maintenance".to_owned(),
-        () if one.acknowledged == Acknowledged::Possible || one.record.is_none() => {
+        () if policy.maintenance.contains(&entry.server) => "it is under maintenance".to_owned(),
+        () if entry.acknowledged == Acknowledged::Possible || entry.record.is_none() => {
             format!(
                 "a person decides, because clients may have been told that its transactions are committed: {}",
-                one.reason
+                entry.reason
             )
         }
-        () if one.version.flavor == Flavor::MariaDb => {
+        () if entry.version.flavor == Flavor::MariaDb => {
             "MariaDB cannot copy a server: follow the instructions".to_owned()
         }
-        () if !one.version.has_clone() => "it is older than MySQL 8.0.17: follow the instructions".to_owned(),
-        () if one.extra.is_none() => "its transactions may become more".to_owned(),
-        () if scene.rebuilt => {
+        () if !entry.version.has_clone() => "it is older than MySQL 8.0.17: follow the instructions".to_owned(),
+        () if entry.extra.is_none() => "its transactions may become more".to_owned(),
+        () if inputs.rebuilt => {
             "a person decides, because it was overwritten, or was to be, since that failover already".to_owned()
         }
-        () if let Some(open) = scene.open => format!("a failover is under way or asked for: {open}"),
-        () if !scene.saved && holds(Rule::SavedFirst) => "what it has alone is not saved yet: see export".to_owned(),
-        () if scene.ackers.contains(&one.server) => "it is written down as one that may acknowledge".to_owned(),
+        () if let Some(open) = inputs.open => format!("a failover is under way or asked for: {open}"),
+        () if !inputs.saved && holds(Rule::SavedFirst) => "what it has alone is not saved yet: see export".to_owned(),
+        () if inputs.ackers.contains(&entry.server) => "it is written down as one that may acknowledge".to_owned(),
         () => return Ok(()),
     };
     Err(Refusal::Waits(reason))
 }
 
-fn look_of<'a>(scene: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal> {
-    match scene.looks.get(addr) {
+fn probe_of<'a>(inputs: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal> {
+    match inputs.looks.get(addr) {
         Some(Ok(seen)) => Ok(seen),
         Some(Err(reason)) => Err(waits(format!("{addr} cannot be looked at: {reason}"))),
         None => Err(waits(format!("{addr} is not looked at"))),
@@ -273,15 +273,15 @@ fn look_of<'a>(scene: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal
 }
 
 /// Returns the primary, provided that it provably accepts and can commit writes.
-fn primary<'a>(scene: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal> {
-    let Some((addr, writable)) = scene.primary else { return Err(waits("no primary is known")) };
-    if *addr == scene.one.server {
+fn primary<'a>(inputs: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal> {
+    let Some((addr, writable)) = inputs.primary else { return Err(waits("no primary is known")) };
+    if *addr == inputs.one.server {
         return Err(waits("it is the primary"));
     }
-    if scene.policy.maintenance.contains(addr) {
+    if inputs.policy.maintenance.contains(addr) {
         return Err(waits(format!("the primary {addr} is under maintenance")));
     }
-    let seen = look_of(scene, addr)?;
+    let seen = probe_of(inputs, addr)?;
     if !writable || !seen.look.settings.writable() || !seen.look.channels.is_empty() {
         return Err(waits(format!("the primary {addr} does not accept writes")));
     }
@@ -293,29 +293,29 @@ fn primary<'a>(scene: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal>
 }
 
 /// Refusal message for a server that may have confirmed commits after it was replaced.
-const REOPENED: &str = "its own configuration does not prove that it refused writes (super_read_only) since it started: \
+const MAYBE_WRITABLE: &str = "its own configuration does not prove that it refused writes (super_read_only) since it started: \
                         clients may have been told after it was replaced that their transactions are committed";
 
 const REJOINED: &str = "it has got transactions since it was replaced: what it has alone may be from then, and clients may have \
                         been told that it is committed";
 
-const STOPPED: &str =
+const CLEAN_SHUTDOWN: &str =
     "it was asked to stop, not killed: MySQL tells clients whose commits wait then that they are committed";
 
 /// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
 /// checks that its version is unchanged and its binary log is unfiltered.
-fn closed(scene: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
-    let look = &recipient.look;
-    let waits_there = look.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
-    let applies = look.channels.iter().any(|channel| channel.applier_running);
+fn check_read_only(inputs: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
+    let probe = &recipient.look;
+    let commits_wait = probe.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
+    let applies = probe.channels.iter().any(|channel| channel.applier_running);
     match () {
-        () if look.identity.version != scene.one.version => Err(waits("it is another version than before")),
-        () if !look.settings.read_only || !look.settings.super_read_only => Err(waits("it is not super_read_only")),
-        () if !recipient.facts.closed_since_start => Err(Refusal::Doubt(REOPENED.to_owned())),
+        () if probe.identity.version != inputs.one.version => Err(waits("it is another version than before")),
+        () if !probe.settings.read_only || !probe.settings.super_read_only => Err(waits("it is not super_read_only")),
+        () if !recipient.facts.closed_since_start => Err(Refusal::Doubt(MAYBE_WRITABLE.to_owned())),
         () if recipient.facts.binlog_filtered => Err(waits(
             "its binary log leaves out databases (binlog-do-db, binlog-ignore-db): what is not in it is not saved",
         )),
-        () if waits_there => Err(waits("sessions wait there for replicas to acknowledge")),
+        () if commits_wait => Err(waits("sessions wait there for replicas to acknowledge")),
         () if applies => Err(waits("it replicates")),
         () => Ok(()),
     }
@@ -323,22 +323,22 @@ fn closed(scene: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
 
 /// Checks that the recipient is the server that the failover replaced, has no replicas, and is not known under a second
 /// address. Returns the new primary's GTID set at its promotion.
-fn lonely<'a>(scene: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusal> {
+fn check_identity<'a>(inputs: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusal> {
     let uuid = &recipient.look.identity.uuid;
-    let replaced = scene.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
+    let replaced = inputs.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
     let Some((_, promoted)) = replaced else {
         return Err(waits("the record of the failover does not say that it is the server which was replaced"));
     };
     if let Some(replica) = recipient.look.downstream.first() {
         return Err(waits(format!("{} replicates from it, or reads its binary logs", replica.host)));
     }
-    for (addr, look) in scene.looks.iter().filter(|(addr, _)| **addr != scene.one.server) {
-        let Ok(seen) = look else { continue };
+    for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| **addr != inputs.one.server) {
+        let Ok(seen) = probe else { continue };
         if seen.look.identity.uuid == *uuid {
             return Err(waits(format!("{addr} is the same server")));
         }
         let from = |channel: &super::observation::Channel| {
-            channel.source.as_ref() == Some(&scene.one.server) || channel.source_uuid.as_ref() == Some(uuid)
+            channel.source.as_ref() == Some(&inputs.one.server) || channel.source_uuid.as_ref() == Some(uuid)
         };
         if seen.look.channels.iter().any(from) {
             return Err(waits(format!("{addr} replicates from it")));
@@ -349,14 +349,14 @@ fn lonely<'a>(scene: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusa
 
 /// Checks that the recipient's relay log, which a clone also discards, has no transaction beyond those executed on the
 /// recipient or the primary.
-fn received(recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
+fn check_relay_log(recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
     let known = recipient.look.executed.union(&primary.look.executed);
     let lost = recipient.look.channels.iter().any(|channel| !known.contains(&channel.received));
     if lost { Err(waits("it has received transactions that nobody else is known to have")) } else { Ok(()) }
 }
 
 /// Checks that the clone plugin is loaded. Baton never installs it, because `INSTALL PLUGIN` needs a writable server.
-fn plugged(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
+fn check_plugin(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
     if facts.plugin {
         return Ok(());
     }
@@ -366,15 +366,15 @@ fn plugged(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
     )))
 }
 
-/// Checks the privileges of Baton's account. The refusal includes the `GRANT` statement to run. `alone` means that the
+/// Checks the privileges of Baton's account. The refusal includes the `GRANT` statement to run. `detached` means that the
 /// server no longer replicates from the primary, so a `GRANT` there would not reach it.
-fn lacks(addr: &ServerAddr, facts: &Facts, rights: &[&str], alone: bool) -> Result<(), Refusal> {
+fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached: bool) -> Result<(), Refusal> {
     let missing: Vec<_> = rights.iter().filter(|right| !facts.rights.contains(**right)).copied().collect();
     if missing.is_empty() {
         return Ok(());
     }
     let grant = format!("GRANT {} ON *.* TO {}", missing.join(", "), facts.account);
-    let how = if alone {
+    let how = if detached {
         format!(
             "{grant} on all servers, before the failover; it gets nothing from the primary any more and must not be \
              opened: rebuild it by hand"

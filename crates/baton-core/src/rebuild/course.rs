@@ -59,14 +59,14 @@ pub fn course(
     }
     let error = copying.map(|copying| copying.error.as_str()).filter(|error| !error.is_empty());
     let broken = || Course::Broken(error.unwrap_or("it was broken off").to_owned());
-    let Some(own) = extra(seen, primary) else { return Course::Unknown };
+    let Some(errant) = extra(seen, primary) else { return Course::Unknown };
     match state {
         "Failed" | "In Progress" => broken(),
         _ if seen.executed.is_empty() => Course::Broken("it has no data any more".to_owned()),
         // The `Completed` state may belong to an earlier clone.
-        "Completed" if !own.is_empty() => match before {
-            Some(before) if own == *before => Course::Idle,
-            Some(_) => Course::Astray(own),
+        "Completed" if !errant.is_empty() => match before {
+            Some(before) if errant == *before => Course::Idle,
+            Some(_) => Course::Astray(errant),
             None => Course::Unknown,
         },
         "Completed" if follows(seen, addr, primary) => Course::Joined,

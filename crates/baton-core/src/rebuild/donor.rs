@@ -1,7 +1,7 @@
 //! Chooses the donor for a rebuild: an up-to-date replica of the primary that has no errant transactions and can be
 //! cloned. The primary is used only if no replica qualifies, because cloning loads the donor's disk and network.
 
-use super::{Facts, Refusal, Scene, Seen, lacks, plugged, waits};
+use super::{Facts, Refusal, Scene, Seen, check_plugin, check_privileges, waits};
 use crate::{
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
@@ -17,17 +17,17 @@ const DONOR_RIGHTS: [&str; 1] = ["BACKUP_ADMIN"];
 
 /// Returns the donor, with an explanation if it is the primary.
 pub(super) fn choose<'a>(
-    scene: &Scene<'a>,
+    inputs: &Scene<'a>,
     recipient: &Seen,
     (primary_addr, primary): (&'a ServerAddr, &'a Seen),
 ) -> Result<(&'a ServerAddr, String), Refusal> {
-    let (mut fit, mut reasons) = (Vec::new(), Vec::new());
-    for (addr, look) in scene.looks.iter().filter(|(addr, _)| *addr != primary_addr && **addr != scene.one.server) {
-        let obstacle = match look {
-            Ok(seen) => match replica(scene, addr, seen, (primary_addr, primary)) {
-                Ok(lag_s) => match copy(addr, seen, recipient, primary) {
+    let (mut eligible, mut reasons) = (Vec::new(), Vec::new());
+    for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| *addr != primary_addr && **addr != inputs.one.server) {
+        let obstacle = match probe {
+            Ok(seen) => match check_replica(inputs, addr, seen, (primary_addr, primary)) {
+                Ok(lag_s) => match check_compatibility(addr, seen, recipient, primary) {
                     Ok(()) => {
-                        fit.push((scene.ackers.contains(addr), lag_s, addr));
+                        eligible.push((inputs.ackers.contains(addr), lag_s, addr));
                         continue;
                     }
                     Err(obstacle) => obstacle,
@@ -39,51 +39,51 @@ pub(super) fn choose<'a>(
         reasons.push((addr, obstacle));
     }
     // Prefer a replica that sends no semi-sync ACKs, to keep the load of the clone away from commits.
-    if let Some((.., addr)) = fit.into_iter().min() {
+    if let Some((.., addr)) = eligible.into_iter().min() {
         return Ok((addr, String::new()));
     }
-    let told = |(addr, obstacle): &(&ServerAddr, Refusal)| match obstacle {
+    let describe = |(addr, obstacle): &(&ServerAddr, Refusal)| match obstacle {
         Refusal::Waits(reason) | Refusal::Unfit(reason) | Refusal::Doubt(reason) => format!("{addr}: {reason}"),
     };
-    let told: Vec<_> = reasons.iter().map(told).collect();
-    let none = if told.is_empty() { "there is none".to_owned() } else { told.join("; ") };
+    let obstacles: Vec<_> = reasons.iter().map(describe).collect();
+    let none = if obstacles.is_empty() { "there is none".to_owned() } else { obstacles.join("; ") };
     // A clone of the primary has no replication channel, and so no stored account to replicate with.
-    if !scene.account {
+    if !inputs.account {
         return Err(waits(format!(
             "no replica can be copied ({none}), and a copy of the primary needs an account to replicate with: \
              replication-username in the Secret, or one that a replica shows"
         )));
     }
     // A privilege that is missing on the replicas is missing on the primary too, so this check reports it first.
-    copy(primary_addr, primary, recipient, primary)?;
+    check_compatibility(primary_addr, primary, recipient, primary)?;
     Ok((primary_addr, format!("it is copied from the primary, because no replica can be copied: {none}")))
 }
 
 /// Checks that a server is a healthy, unfiltered, direct replica of the primary without errant transactions. Returns
 /// its lag in seconds.
-fn replica(
-    scene: &Scene<'_>,
+fn check_replica(
+    inputs: &Scene<'_>,
     addr: &ServerAddr,
     seen: &Seen,
     (primary_addr, primary): (&ServerAddr, &Seen),
 ) -> Result<u64, String> {
-    let look = &seen.look;
-    if let Some(reason) = scene.policy.rests(addr) {
+    let probe = &seen.look;
+    if let Some(reason) = inputs.policy.rests(addr) {
         return Err(reason.to_owned());
     }
-    let [channel] = look.channels.as_slice() else { return Err("it does not have one source".to_owned()) };
+    let [channel] = probe.channels.as_slice() else { return Err("it does not have one source".to_owned()) };
     let follows =
         channel.source.as_ref() == Some(primary_addr) || channel.source_uuid.as_deref() == Some(uuid(primary));
     let reason = match () {
-        () if look.identity.uuid == uuid(primary) => "it is the primary",
+        () if probe.identity.uuid == uuid(primary) => "it is the primary",
         () if !follows || channel.source_uuid.as_deref() != Some(uuid(primary)) => "it does not follow the primary",
-        () if !look.outside.channels.is_empty() => "it has a channel from outside the cluster",
+        () if !probe.outside.channels.is_empty() => "it has a channel from outside the cluster",
         () if !runs(channel) => "it does not replicate",
         () if !channel.auto_position => "it does not replicate by GTID",
         () if channel.filtered => "its replication is filtered",
         () if channel.delay_s > 0 => "its replication is delayed",
-        () if !look.settings.read_only => "it accepts writes",
-        () if !extra(look, &primary.look).is_some_and(|own| own.is_empty()) => "it has transactions of its own",
+        () if !probe.settings.read_only => "it accepts writes",
+        () if !extra(probe, &primary.look).is_some_and(|errant| errant.is_empty()) => "it has transactions of its own",
         () if lags(channel) => "it lags",
         () => return Ok(channel.seconds_behind.unwrap_or_default()),
     };
@@ -103,18 +103,18 @@ fn lags(channel: &Channel) -> bool {
 }
 
 /// Checks that the donor can be cloned to the recipient, and that the recipient could then replicate from the primary.
-fn copy(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
-    let (look, wanted) = (&donor.look, recipient.look.identity.version);
+fn check_compatibility(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
+    let (probe, version) = (&donor.look, recipient.look.identity.version);
     if addr.host().contains(':') {
         return Err(waits(format!("{addr} is an IPv6 address, which CLONE does not take")));
     }
-    if look.identity.uuid == recipient.look.identity.uuid {
+    if probe.identity.uuid == recipient.look.identity.uuid {
         return Err(waits(format!("{addr} is the same server")));
     }
-    if !copies(look.identity.version, wanted) {
+    if !can_clone(probe.identity.version, version) {
         return Err(waits(format!(
-            "{addr} is MySQL {}, and its data is of no use for {wanted}",
-            look.identity.version
+            "{addr} is MySQL {}, and its data is of no use for {version}",
+            probe.identity.version
         )));
     }
     if donor.facts.blocks_ddl {
@@ -128,21 +128,21 @@ fn copy(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Re
             "{addr} has tables that CLONE does not copy, such as {table}: it copies InnoDB alone"
         )));
     }
-    if !joins(look, &primary.look) {
+    if !primary_has_binlogs(probe, &primary.look) {
         return Err(waits(format!("the primary lacks binary logs that a copy of {addr} would need")));
     }
-    plugged(addr, &donor.facts)?;
-    lacks(addr, &donor.facts, &DONOR_RIGHTS, false)
+    check_plugin(addr, &donor.facts)?;
+    check_privileges(addr, &donor.facts, &DONOR_RIGHTS, false)
 }
 
-fn joins(donor: &Observation, primary: &Observation) -> bool {
+fn primary_has_binlogs(donor: &Observation, primary: &Observation) -> bool {
     donor.executed.contains(&primary.purged)
 }
 
 /// Returns whether `CLONE` can be used between two versions. They must be the same release, or belong to one series in
 /// which MySQL allows different patch levels (8.0.37 and later, 8.4, 9). Donors before 8.0.27 are rejected because they
 /// always block DDL during a clone.
-fn copies(from: Version, to: Version) -> bool {
+fn can_clone(from: Version, to: Version) -> bool {
     let patched =
         |version: Version| version.series() == (8, 0) && version.number >= (8, 0, 37) || version.series() >= (8, 4);
     let unblocked = from.has_clone() && (from.series() > (8, 0) || from.number >= (8, 0, 27));

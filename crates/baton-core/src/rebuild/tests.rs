@@ -10,11 +10,11 @@ use crate::{
     testing::snapshot::{Cluster, addr, policy, transactions, uuid},
 };
 
-type Change = fn(&mut World);
+type Change = fn(&mut Fixture);
 
 /// The inputs for a rebuild decision. In the initial state `x` may be rebuilt: `p` replaced it, and `r1` and `r2`
 /// replicate from `p`.
-struct World {
+struct Fixture {
     policy: Policy,
     one: Quarantined,
     replaced: Option<String>,
@@ -46,13 +46,13 @@ fn facts() -> Facts {
     }
 }
 
-fn world() -> World {
+fn fixture() -> Fixture {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("x");
-    let own = transactions(4, 3);
+    let errant = transactions(4, 3);
     let shared = cluster.server("p").observation.executed.clone();
     let old = &mut cluster.server("x").observation;
-    old.executed = shared.union(&own);
+    old.executed = shared.union(&errant);
     (old.settings.read_only, old.settings.super_read_only) = (true, true);
     for name in ["r1", "r2"] {
         cluster.server(name).observation.channels[0].seconds_behind = Some(0);
@@ -63,15 +63,15 @@ fn world() -> World {
         let look = snapshot.servers[&addr(name)].last.clone().unwrap();
         (addr(name), Ok(Seen { look, facts: facts() }))
     };
-    let mut wish = policy();
-    wish.failover.rebuild = true;
-    World {
-        policy: wish,
+    let mut spec = policy();
+    spec.failover.rebuild = true;
+    Fixture {
+        policy: spec,
         one: Quarantined {
             server: addr("x"),
             version: "9.7.4".parse().unwrap(),
             record: Some("shop-7".to_owned()),
-            extra: Some(own),
+            extra: Some(errant),
             acknowledged: Acknowledged::Impossible,
             reason: "because".to_owned(),
         },
@@ -89,7 +89,7 @@ fn world() -> World {
     }
 }
 
-impl World {
+impl Fixture {
     fn plan(&self) -> Result<Plan, Refusal> {
         plan(&Scene {
             policy: &self.policy,
@@ -112,10 +112,10 @@ impl World {
 }
 
 /// Applies a change and returns the reason for the refusal.
-fn refusal(change: impl FnOnce(&mut World)) -> String {
-    let mut world = world();
-    change(&mut world);
-    match world.plan() {
+fn refusal(change: impl FnOnce(&mut Fixture)) -> String {
+    let mut fixture = fixture();
+    change(&mut fixture);
+    match fixture.plan() {
         Ok(plan) => panic!("{plan:?}"),
         Err(Refusal::Waits(reason)) => reason,
         Err(Refusal::Unfit(reason)) => format!("unfit: {reason}"),
@@ -124,55 +124,55 @@ fn refusal(change: impl FnOnce(&mut World)) -> String {
 }
 
 /// Applies a change and returns the chosen donor and the plan's note.
-fn donor(change: impl FnOnce(&mut World)) -> (String, String) {
-    let mut world = world();
-    change(&mut world);
-    let plan = world.plan().unwrap();
+fn donor(change: impl FnOnce(&mut Fixture)) -> (String, String) {
+    let mut fixture = fixture();
+    change(&mut fixture);
+    let plan = fixture.plan().unwrap();
     (plan.donor.to_string(), plan.note)
 }
 
 #[test]
 fn old_primary_is_rebuilt_if_all_preconditions_hold() {
-    let world = world();
-    let plan = world.plan().unwrap();
+    let fixture = fixture();
+    let plan = fixture.plan().unwrap();
     assert_eq!((plan.recipient, plan.uuid), (addr("x"), uuid(4)));
     assert_eq!((plan.donor, plan.note), (addr("r1"), String::new()));
     assert_eq!(plan.extra, transactions(4, 3));
-    assert_eq!(plan.allowed, world.looks[&addr("x")].as_ref().unwrap().look.executed);
+    assert_eq!(plan.allowed, fixture.looks[&addr("x")].as_ref().unwrap().look.executed);
 }
 
 #[test]
 fn rebuild_is_refused_if_disabled_or_not_provably_safe() {
     let cases: [(&str, Change); 13] = [
-        ("failover.rebuild is Never", |world| world.policy.failover.rebuild = false),
-        ("failover.oldPrimary is not Rejoin", |world| world.policy.failover.old_primary = OldPrimary::Fence),
-        ("the cluster is paused", |world| world.policy.paused = true),
-        ("it is under maintenance", |world| assert!(world.policy.maintenance.insert(addr("x")))),
+        ("failover.rebuild is Never", |fixture| fixture.policy.failover.rebuild = false),
+        ("failover.oldPrimary is not Rejoin", |fixture| fixture.policy.failover.old_primary = OldPrimary::Fence),
+        ("the cluster is paused", |fixture| fixture.policy.paused = true),
+        ("it is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("x")))),
         (
             "a person decides, because clients may have been told that its transactions are committed: because",
-            |world| {
-                world.one.acknowledged = Acknowledged::Possible;
+            |fixture| {
+                fixture.one.acknowledged = Acknowledged::Possible;
             },
         ),
         (
             "a person decides, because clients may have been told that its transactions are committed: because",
-            |world| {
-                world.one.record = None;
+            |fixture| {
+                fixture.one.record = None;
             },
         ),
-        ("MariaDB cannot copy a server: follow the instructions", |world| {
-            world.one.version = "10.11.6-MariaDB".parse().unwrap();
+        ("MariaDB cannot copy a server: follow the instructions", |fixture| {
+            fixture.one.version = "10.11.6-MariaDB".parse().unwrap();
         }),
-        ("it is older than MySQL 8.0.17: follow the instructions", |world| {
-            world.one.version = "8.0.16".parse().unwrap()
+        ("it is older than MySQL 8.0.17: follow the instructions", |fixture| {
+            fixture.one.version = "8.0.16".parse().unwrap()
         }),
-        ("its transactions may become more", |world| world.one.extra = None),
-        ("a person decides, because it was overwritten, or was to be, since that failover already", |world| {
-            world.rebuilt = true;
+        ("its transactions may become more", |fixture| fixture.one.extra = None),
+        ("a person decides, because it was overwritten, or was to be, since that failover already", |fixture| {
+            fixture.rebuilt = true;
         }),
-        ("a failover is under way or asked for: shop-8", |world| world.open = Some("shop-8".to_owned())),
-        ("what it has alone is not saved yet: see export", |world| world.saved = false),
-        ("it is written down as one that may acknowledge", |world| assert!(world.ackers.insert(addr("x")))),
+        ("a failover is under way or asked for: shop-8", |fixture| fixture.open = Some("shop-8".to_owned())),
+        ("what it has alone is not saved yet: see export", |fixture| fixture.saved = false),
+        ("it is written down as one that may acknowledge", |fixture| assert!(fixture.ackers.insert(addr("x")))),
     ];
     for (reason, change) in cases {
         assert_eq!(refusal(change), reason);
@@ -182,22 +182,22 @@ fn rebuild_is_refused_if_disabled_or_not_provably_safe() {
 #[test]
 fn rebuild_requires_a_writable_primary() {
     let cases: [(&str, Change); 9] = [
-        ("no primary is known", |world| world.primary = None),
-        ("it is the primary", |world| world.primary = Some(addr("x"))),
-        ("the primary p:3306 is under maintenance", |world| assert!(world.policy.maintenance.insert(addr("p")))),
-        ("p:3306 cannot be looked at: gone", |world| drop(world.looks.insert(addr("p"), Err("gone".to_owned())))),
-        ("p:3306 is not looked at", |world| drop(world.looks.remove(&addr("p")))),
-        ("the primary p:3306 does not accept writes", |world| world.writable = false),
-        ("the primary p:3306 does not accept writes", |world| world.seen("p").look.settings.read_only = true),
-        ("the primary p:3306 does not accept writes", |world| {
-            let channel = world.seen("r1").look.channels[0].clone();
-            world.seen("p").look.channels.push(channel);
+        ("no primary is known", |fixture| fixture.primary = None),
+        ("it is the primary", |fixture| fixture.primary = Some(addr("x"))),
+        ("the primary p:3306 is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("p")))),
+        ("p:3306 cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("p"), Err("gone".to_owned())))),
+        ("p:3306 is not looked at", |fixture| drop(fixture.looks.remove(&addr("p")))),
+        ("the primary p:3306 does not accept writes", |fixture| fixture.writable = false),
+        ("the primary p:3306 does not accept writes", |fixture| fixture.seen("p").look.settings.read_only = true),
+        ("the primary p:3306 does not accept writes", |fixture| {
+            let channel = fixture.seen("r1").look.channels[0].clone();
+            fixture.seen("p").look.channels.push(channel);
         }),
-        ("too few replicas acknowledge what the primary p:3306 writes", |world| {
+        ("too few replicas acknowledge what the primary p:3306 writes", |fixture| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
-            world.seen("p").look.semi_sync.source = Some(SemiSyncSource { clients: 0, ..source });
+            fixture.seen("p").look.semi_sync.source = Some(SemiSyncSource { clients: 0, ..source });
         }),
     ];
     for (reason, change) in cases {
@@ -208,126 +208,126 @@ fn rebuild_requires_a_writable_primary() {
 #[test]
 fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
     let cases: [(&str, Change); 14] = [
-        ("x:3306 cannot be looked at: gone", |world| drop(world.looks.insert(addr("x"), Err("gone".to_owned())))),
-        ("it is another version than before", |world| {
-            world.seen("x").look.identity.version = "9.7.5".parse().unwrap();
+        ("x:3306 cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("x"), Err("gone".to_owned())))),
+        ("it is another version than before", |fixture| {
+            fixture.seen("x").look.identity.version = "9.7.5".parse().unwrap();
         }),
-        ("it is not super_read_only", |world| world.seen("x").look.settings.super_read_only = false),
-        ("it is not super_read_only", |world| world.seen("x").look.settings.read_only = false),
+        ("it is not super_read_only", |fixture| fixture.seen("x").look.settings.super_read_only = false),
+        ("it is not super_read_only", |fixture| fixture.seen("x").look.settings.read_only = false),
         (
             "its binary log leaves out databases (binlog-do-db, binlog-ignore-db): what is not in it is not saved",
-            |world| world.seen("x").facts.binlog_filtered = true,
+            |fixture| fixture.seen("x").facts.binlog_filtered = true,
         ),
-        ("sessions wait there for replicas to acknowledge", |world| {
+        ("sessions wait there for replicas to acknowledge", |fixture| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
-            world.seen("x").look.semi_sync.source = Some(SemiSyncSource { waiting: 1, ..source });
+            fixture.seen("x").look.semi_sync.source = Some(SemiSyncSource { waiting: 1, ..source });
         }),
-        ("it replicates", |world| {
-            let channel = world.seen("r1").look.channels[0].clone();
-            world.seen("x").look.channels.push(channel);
+        ("it replicates", |fixture| {
+            let channel = fixture.seen("r1").look.channels[0].clone();
+            fixture.seen("x").look.channels.push(channel);
         }),
-        ("db-9 replicates from it, or reads its binary logs", |world| {
+        ("db-9 replicates from it, or reads its binary logs", |fixture| {
             let replica = Downstream { host: "db-9".to_owned(), port: None, server_id: None, uuid: None };
-            world.seen("x").look.downstream.push(replica);
+            fixture.seen("x").look.downstream.push(replica);
         }),
-        ("r2:3306 replicates from it", |world| world.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
-        ("r2:3306 replicates from it", |world| world.seen("r2").look.channels[0].source = Some(addr("x"))),
+        ("r2:3306 replicates from it", |fixture| fixture.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
+        ("r2:3306 replicates from it", |fixture| fixture.seen("r2").look.channels[0].source = Some(addr("x"))),
         // The recipient is also known under a second address.
-        ("p:3306 is the same server", |world| world.seen("p").look.identity.uuid = uuid(4)),
-        ("r1:3306 is the same server", |world| world.seen("r1").look.identity.uuid = uuid(4)),
-        ("what it has alone is not what is saved: it has become more, or less", |world| {
-            let look = &mut world.seen("x").look;
+        ("p:3306 is the same server", |fixture| fixture.seen("p").look.identity.uuid = uuid(4)),
+        ("r1:3306 is the same server", |fixture| fixture.seen("r1").look.identity.uuid = uuid(4)),
+        ("what it has alone is not what is saved: it has become more, or less", |fixture| {
+            let look = &mut fixture.seen("x").look;
             look.executed = look.executed.union(&transactions(4, 4));
         }),
-        ("what it has alone is not what is saved: it has become more, or less", |world| {
-            let look = &mut world.seen("p").look;
+        ("what it has alone is not what is saved: it has become more, or less", |fixture| {
+            let look = &mut fixture.seen("p").look;
             look.executed = look.executed.union(&transactions(4, 1));
         }),
     ];
     for (reason, change) in cases {
         assert_eq!(refusal(change), reason);
     }
-    let received = refusal(|world| {
-        let mut channel = world.seen("r1").look.channels[0].clone();
+    let received = refusal(|fixture| {
+        let mut channel = fixture.seen("r1").look.channels[0].clone();
         (channel.receiver, channel.applier_running, channel.received) = (Receiver::Stopped, false, transactions(9, 5));
-        world.seen("x").look.channels.push(channel);
+        fixture.seen("x").look.channels.push(channel);
     });
     assert_eq!(received, "it has received transactions that nobody else is known to have");
     for replaced in [None, Some(uuid(5))] {
-        let told = refusal(|world| world.replaced = replaced);
-        assert_eq!(told, "the record of the failover does not say that it is the server which was replaced");
+        let message = refusal(|fixture| fixture.replaced = replaced);
+        assert_eq!(message, "the record of the failover does not say that it is the server which was replaced");
     }
-    let order = refusal(|world| world.seen("x").look.at = world.seen("x").look.at.plus_ms(1000));
+    let order = refusal(|fixture| fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000));
     assert_eq!(order, "the servers were not looked at in order");
 }
 
 #[test]
 fn missing_privileges_and_certificates_are_reported() {
-    let told = refusal(|world| assert!(world.seen("x").facts.rights.remove("CLONE_ADMIN")));
-    assert!(told.starts_with("unfit: Baton's account lacks rights on x:3306: GRANT"), "{told}");
-    assert!(told.contains("GRANT CLONE_ADMIN ON *.* TO 'baton'@'%'"), "{told}");
-    let told = refusal(|world| {
+    let message = refusal(|fixture| assert!(fixture.seen("x").facts.rights.remove("CLONE_ADMIN")));
+    assert!(message.starts_with("unfit: Baton's account lacks rights on x:3306: GRANT"), "{message}");
+    assert!(message.contains("GRANT CLONE_ADMIN ON *.* TO 'baton'@'%'"), "{message}");
+    let message = refusal(|fixture| {
         for name in ["p", "r1", "r2"] {
-            world.seen(name).facts.rights.clear();
+            fixture.seen(name).facts.rights.clear();
         }
     });
     let grant = "unfit: Baton's account lacks rights on p:3306: GRANT BACKUP_ADMIN ON *.* TO 'baton'@'%'";
-    assert!(told.starts_with(grant), "{told}");
-    let told = refusal(|world| world.verify = true);
-    assert!(told.starts_with("unfit: x:3306 has no certificates"), "{told}");
+    assert!(message.starts_with(grant), "{message}");
+    let message = refusal(|fixture| fixture.verify = true);
+    assert!(message.starts_with("unfit: x:3306 has no certificates"), "{message}");
 }
 
 #[test]
 fn donor_is_a_current_replica_without_errant_transactions() {
     assert_eq!(donor(|_| {}), ("r1:3306".to_owned(), String::new()));
     assert_eq!(
-        donor(|world| assert!(world.ackers.insert(addr("r1")))).0,
+        donor(|fixture| assert!(fixture.ackers.insert(addr("r1")))).0,
         "r2:3306",
         "who acknowledges has enough to do"
     );
     let changes: [(&str, Change); 14] = [
-        ("it cannot be looked at: gone", |world| drop(world.looks.insert(addr("r1"), Err("gone".to_owned())))),
-        ("it is under maintenance", |world| assert!(world.policy.maintenance.insert(addr("r1")))),
-        ("it is being rebuilt", |world| assert!(world.policy.rebuilding.insert(addr("r1")))),
-        ("it does not have one source", |world| world.seen("r1").look.channels.clear()),
-        ("it does not follow the primary", |world| {
-            let channel = &mut world.seen("r1").look.channels[0];
+        ("it cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("r1"), Err("gone".to_owned())))),
+        ("it is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
+        ("it is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
+        ("it does not have one source", |fixture| fixture.seen("r1").look.channels.clear()),
+        ("it does not follow the primary", |fixture| {
+            let channel = &mut fixture.seen("r1").look.channels[0];
             (channel.source, channel.source_uuid) = (Some(addr("r2")), Some(uuid(3)));
         }),
-        ("it does not replicate", |world| world.seen("r1").look.channels[0].receiver = Receiver::Connecting),
-        ("it does not replicate", |world| world.seen("r1").look.channels[0].applier_running = false),
-        ("it does not replicate by GTID", |world| world.seen("r1").look.channels[0].auto_position = false),
-        ("its replication is filtered", |world| world.seen("r1").look.channels[0].filtered = true),
-        ("its replication is delayed", |world| world.seen("r1").look.channels[0].delay_s = 1),
-        ("it accepts writes", |world| world.seen("r1").look.settings.read_only = false),
-        ("it has transactions of its own", |world| {
-            let look = &mut world.seen("r1").look;
+        ("it does not replicate", |fixture| fixture.seen("r1").look.channels[0].receiver = Receiver::Connecting),
+        ("it does not replicate", |fixture| fixture.seen("r1").look.channels[0].applier_running = false),
+        ("it does not replicate by GTID", |fixture| fixture.seen("r1").look.channels[0].auto_position = false),
+        ("its replication is filtered", |fixture| fixture.seen("r1").look.channels[0].filtered = true),
+        ("its replication is delayed", |fixture| fixture.seen("r1").look.channels[0].delay_s = 1),
+        ("it accepts writes", |fixture| fixture.seen("r1").look.settings.read_only = false),
+        ("it has transactions of its own", |fixture| {
+            let look = &mut fixture.seen("r1").look;
             look.executed = look.executed.union(&transactions(2, 1));
         }),
-        ("it lags", |world| world.seen("r1").look.channels[0].seconds_behind = None),
-        ("it lags", |world| world.seen("r1").look.channels[0].seconds_behind = Some(11)),
+        ("it lags", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = None),
+        ("it lags", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = Some(11)),
     ];
     for (reason, change) in changes {
-        let (chosen, note) = donor(|world| {
-            change(world);
-            world.seen("r2").look.channels[0].filtered = true;
+        let (chosen, note) = donor(|fixture| {
+            change(fixture);
+            fixture.seen("r2").look.channels[0].filtered = true;
         });
         assert_eq!(chosen, "p:3306", "{reason}");
         assert!(note.contains(&format!("r1:3306: {reason}")), "{reason}: {note}");
         assert_eq!(donor(change).0, "r2:3306", "{reason}");
     }
-    let alone = donor(|world| world.looks.retain(|one, _| *one == addr("p") || *one == addr("x")));
+    let alone = donor(|fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x")));
     assert_eq!(alone.1, "it is copied from the primary, because no replica can be copied: there is none");
 }
 
 #[test]
 fn donor_and_recipient_must_be_compatible() {
     let all = |change: fn(&mut Seen)| {
-        refusal(|world| {
+        refusal(|fixture| {
             for name in ["p", "r1", "r2"] {
-                change(world.seen(name));
+                change(fixture.seen(name));
             }
         })
     };
@@ -344,21 +344,21 @@ fn donor_and_recipient_must_be_compatible() {
     let of = |from: &str, to: &str| {
         let (from, to): (crate::version::Version, crate::version::Version) =
             (from.parse().unwrap(), to.parse().unwrap());
-        let mut world = world();
+        let mut fixture = fixture();
         for name in ["p", "r1", "r2"] {
-            world.seen(name).look.identity.version = from;
+            fixture.seen(name).look.identity.version = from;
         }
-        (world.seen("x").look.identity.version, world.one.version) = (to, to);
-        world.plan().is_ok()
+        (fixture.seen("x").look.identity.version, fixture.one.version) = (to, to);
+        fixture.plan().is_ok()
     };
     assert!(of("8.0.27", "8.0.27") && of("8.0.37", "8.0.39") && of("8.4.1", "8.4.3") && of("9.7.5", "9.7.4"));
     assert!(!of("8.0.26", "8.0.26"), "it refuses changes of tables while it is copied");
     assert!(!of("8.0.36", "8.0.37") && !of("8.0.17", "8.0.18") && !of("8.4.0", "9.0.0") && !of("5.7.44", "8.0.17"));
     // `CLONE` does not accept IPv6 addresses.
-    let mut world = world();
+    let mut fixture = fixture();
     let v6: ServerAddr = "[2001:db8::1]:3306".parse().unwrap();
-    let replica = world.looks.remove(&addr("r1")).unwrap();
-    world.looks.remove(&addr("r2"));
-    world.looks.insert(v6, replica);
-    assert_eq!(world.plan().unwrap().donor, addr("p"));
+    let replica = fixture.looks.remove(&addr("r1")).unwrap();
+    fixture.looks.remove(&addr("r2"));
+    fixture.looks.insert(v6, replica);
+    assert_eq!(fixture.plan().unwrap().donor, addr("p"));
 }

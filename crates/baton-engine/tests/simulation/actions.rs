@@ -25,7 +25,7 @@ use super::{
     readers::is_outside,
     server::{index_of, life_of},
     sim::Sim,
-    statements::{Answer, Statement},
+    statements::{Response, Statement},
 };
 
 /// An operator's connection to a server. Dropping it closes the session, unless the server is unreachable.
@@ -43,7 +43,7 @@ impl Drop for Connection {
     fn drop(&mut self) {
         let (operator, server, id) = (self.operator, self.server, self.id);
         self.sim.with(|state| {
-            if !state.seats[operator].unheard.contains(&server) {
+            if !state.operators[operator].requests_dropped.contains(&server) {
                 state.fleet.close_session(server, id);
             }
         });
@@ -147,9 +147,9 @@ impl Ports {
             Some(ready) => ready,
             None => self.connect(addr, epoch, until).await?,
         };
-        let mut work = Work { ports: self, addr, server: index_of(addr), begun, until, ready, slot };
+        let mut work = RunningAction { ports: self, addr, server: index_of(addr), begun, until, ready, slot };
         let result = work.run(action).await;
-        let Work { ready, .. } = work;
+        let RunningAction { ready, .. } = work;
         if !matches!(result, Err(Failed::Session(_))) {
             slot.ready = Some(ready);
         }
@@ -165,29 +165,29 @@ impl Ports {
         let (operator, server) = (self.process.operator, index_of(addr));
         let there = !is_outside(addr) && self.sim.with(|state| state.fleet.servers[server].is_at(addr));
         // The address of a deleted pod never responds.
-        let answer = if there { self.say(server, 0, Statement::Connect(epoch), until) } else { oneshot::channel().1 };
+        let answer = if there { self.send(server, 0, Statement::Connect(epoch), until) } else { oneshot::channel().1 };
         match self.answer(answer, until).await? {
-            Answer::Session(id) => Ok(Connection { sim: Arc::clone(&self.sim), operator, server, id, claim: None }),
+            Response::Session(id) => Ok(Connection { sim: Arc::clone(&self.sim), operator, server, id, claim: None }),
             _ => Err(Failed::Session(FailureKind::Refused)),
         }
     }
 
     /// Sends a statement that the server rejects if it would start after `until`.
-    pub(super) fn say(
+    pub(super) fn send(
         &self,
         server: usize,
         session: u64,
         statement: Statement,
         until: Mono,
-    ) -> oneshot::Receiver<Answer> {
+    ) -> oneshot::Receiver<Response> {
         let within_ms = self.process.wait_ms(until.since_ms(self.now_here()));
         self.sim.send(self.process.operator, server, session, statement, within_ms)
     }
 
-    pub(super) async fn answer(&self, answer: oneshot::Receiver<Answer>, until: Mono) -> Result<Answer, Failed> {
+    pub(super) async fn answer(&self, answer: oneshot::Receiver<Response>, until: Mono) -> Result<Response, Failed> {
         match self.within(until, answer).await {
-            Some(Ok(Answer::Gone)) => Err(Failed::Session(FailureKind::Refused)),
-            Some(Ok(Answer::Refused(code, message))) => Err(Failed::Refused(code, message)),
+            Some(Ok(Response::Gone)) => Err(Failed::Session(FailureKind::Refused)),
+            Some(Ok(Response::Refused(code, message))) => Err(Failed::Refused(code, message)),
             Some(Ok(answer)) => Ok(answer),
             // No response will come, but the operator only learns that from the timeout.
             Some(Err(_)) => {
@@ -200,7 +200,7 @@ impl Ports {
 }
 
 /// State of a running action.
-pub(super) struct Work<'a> {
+pub(super) struct RunningAction<'a> {
     pub(super) ports: &'a Ports,
     pub(super) addr: &'a ServerAddr,
     pub(super) server: usize,
@@ -210,18 +210,18 @@ pub(super) struct Work<'a> {
     pub(super) slot: &'a mut Slot,
 }
 
-impl Work<'_> {
+impl RunningAction<'_> {
     async fn run(&mut self, action: &Action) -> Result<Box<Observation>, Failed> {
         self.keep_relay_logs(action).await?;
         match action {
             Action::Look => {}
-            Action::StopReceiver => self.say(Statement::StopReceiver).await?,
-            Action::StartReceiver => self.say(Statement::StartReceiver).await?,
+            Action::StopReceiver => self.execute(Statement::StopReceiver).await?,
+            Action::StartReceiver => self.execute(Statement::StartReceiver).await?,
             Action::RestartReceiver => self.all([Statement::StopReceiver, Statement::StartReceiver]).await?,
-            Action::StartApplier => self.say(Statement::StartApplier).await?,
+            Action::StartApplier => self.execute(Statement::StartApplier).await?,
             Action::WaitApplied { set, wait_ms } => {
                 let wait_ms = (*wait_ms).min(self.left_ms());
-                self.say(Statement::WaitApplied(set.clone(), wait_ms)).await?;
+                self.execute(Statement::WaitApplied(set.clone(), wait_ms)).await?;
             }
             Action::Fence => {
                 let (offline, off) = (Statement::Offline(true), Statement::SemiSyncSource(false, 0));
@@ -230,7 +230,7 @@ impl Work<'_> {
                 self.stop_feed().await?;
             }
             Action::BlockWrites => {
-                self.say(Statement::BlockWrites).await?;
+                self.execute(Statement::BlockWrites).await?;
                 self.stop_feed().await?;
             }
             Action::StartFeed { source } => self.start_feed(source).await?,
@@ -238,7 +238,7 @@ impl Work<'_> {
             Action::SetReadOnly => self.all([Statement::ReadOnly, Statement::Offline(false)]).await?,
             Action::SemiSyncSource { on, wait_count }
             | Action::LosslessSemiSync { acks: wait_count, on: on @ true } => {
-                self.say(Statement::SemiSyncSource(*on, *wait_count)).await?;
+                self.execute(Statement::SemiSyncSource(*on, *wait_count)).await?;
             }
             Action::Acknowledge { on } => {
                 let replica = Statement::SemiSyncReplica(*on);
@@ -248,18 +248,18 @@ impl Work<'_> {
             // Simulated servers always have the semi-sync plugins, an infinite semi-sync timeout and enough
             // connections.
             Action::LosslessSemiSync { .. } | Action::LoadSemiSync | Action::AllowConnections { .. } => {}
-            Action::SemiSyncReplica { on } => self.say(Statement::SemiSyncReplica(*on)).await?,
+            Action::SemiSyncReplica { on } => self.execute(Statement::SemiSyncReplica(*on)).await?,
             Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,
             Action::WriteEpoch { epoch, old_primary, wait_ms } => {
                 self.write_epoch(*epoch, *wait_ms).await?;
-                self.forget_at_once(old_primary.as_ref()).await?;
+                self.forget_drained_source(old_primary.as_ref()).await?;
             }
             Action::Unfence => return self.unfence().await,
             Action::ForgetSource => {
-                let seen = self.look().await?;
+                let seen = self.probe().await?;
                 self.stop_drained(&seen).await?;
                 if !seen.channels.is_empty() {
-                    self.say(Statement::ForgetSource).await?;
+                    self.execute(Statement::ForgetSource).await?;
                 }
             }
             Action::Repoint { source, semi_sync } => self.repoint(source, *semi_sync, None).await?,
@@ -277,7 +277,7 @@ impl Work<'_> {
             | Action::FlushBinaryLogs { .. }
             | Action::DelayReplication { .. } => unreachable!("nobody asks for that here"),
         }
-        self.look().await
+        self.probe().await
     }
 
     fn left_ms(&self) -> u64 {
@@ -286,31 +286,31 @@ impl Work<'_> {
 
     /// Sends a statement and waits for the response. Nothing is sent after the action's deadline, even by a process
     /// that was frozen.
-    pub(super) async fn ask(&mut self, statement: Statement) -> Result<Answer, Failed> {
+    pub(super) async fn query(&mut self, statement: Statement) -> Result<Response, Failed> {
         if self.left_ms() == 0 {
             return Err(Failed::Session(FailureKind::Silent));
         }
-        let answer = self.ports.say(self.server, self.ready.id, statement, self.until);
+        let answer = self.ports.send(self.server, self.ready.id, statement, self.until);
         self.ports.answer(answer, self.until).await
     }
 
-    pub(super) async fn say(&mut self, statement: Statement) -> Result<(), Failed> {
+    pub(super) async fn execute(&mut self, statement: Statement) -> Result<(), Failed> {
         if let Some(change) = self.effect_on_feed(&statement) {
-            self.ask(Statement::Feed(change)).await?;
+            self.query(Statement::Feed(change)).await?;
         }
-        self.ask(statement).await.map(|_| ())
+        self.query(statement).await.map(|_| ())
     }
 
     async fn all<const COUNT: usize>(&mut self, statements: [Statement; COUNT]) -> Result<(), Failed> {
         for statement in statements {
-            self.say(statement).await?;
+            self.execute(statement).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn look(&mut self) -> Result<Box<Observation>, Failed> {
+    pub(super) async fn probe(&mut self) -> Result<Box<Observation>, Failed> {
         let began = self.ports.now_here();
-        let Answer::Seen(mut seen) = self.ask(Statement::Look).await? else {
+        let Response::Seen(mut seen) = self.query(Statement::Look).await? else {
             return Err(Failed::Session(FailureKind::NotMysql));
         };
         seen.at = self.ports.now_here();
@@ -324,7 +324,7 @@ impl Work<'_> {
         if newest > epoch {
             return Err(Failed::Precondition(format!("epoch {newest} is written on the server, above {epoch}")));
         }
-        if let Answer::Epoch(higher) = self.ask(Statement::EndClaims(epoch)).await? {
+        if let Response::Epoch(higher) = self.query(Statement::EndClaims(epoch)).await? {
             return Err(Failed::Precondition(format!("epoch {higher} claims the server, above {epoch}")));
         }
         self.all([Statement::TakeClaim, Statement::Mark]).await?;
@@ -332,27 +332,27 @@ impl Work<'_> {
         if rest_ms == 0 {
             return Err(Failed::Precondition("the claim took longer than it would have been valid".to_owned()));
         }
-        self.say(Statement::NoteDeadline(rest_ms)).await?;
+        self.execute(Statement::NoteDeadline(rest_ms)).await?;
         self.ready.claim = Some(self.begun.plus_ms(valid_ms));
         Ok(())
     }
 
     pub(super) async fn still_claimed(&mut self) -> Result<(), Failed> {
-        let holds = matches!(self.ask(Statement::HoldsClaim).await?, Answer::Holds(true));
+        let holds = matches!(self.query(Statement::HoldsClaim).await?, Response::Holds(true));
         let in_time = self.ready.claim.is_some_and(|until| until > self.ports.now_here());
         if holds && in_time { Ok(()) } else { Err(Failed::Precondition("the claim has ended".to_owned())) }
     }
 
     async fn unfence(&mut self) -> Result<Box<Observation>, Failed> {
         self.still_claimed().await?;
-        self.say(Statement::Unfence).await?;
-        let seen = self.look().await?;
+        self.execute(Statement::Unfence).await?;
+        let seen = self.probe().await?;
         if !seen.settings.writable() {
             return Err(Failed::Precondition("the claim has ended: the server stays as it is".to_owned()));
         }
         self.ready.claim = None;
         self.slot.writer = None;
-        drop(self.say(Statement::GiveClaimBack).await);
+        drop(self.execute(Statement::GiveClaimBack).await);
         Ok(seen)
     }
 
@@ -361,19 +361,19 @@ impl Work<'_> {
         before.channels.iter().filter(idle).try_for_each(|channel| drained(channel, before))?;
         let receives = before.channels.iter().any(|channel| channel.receiver != Receiver::Stopped);
         if receives || before.channels.iter().any(|channel| drained(channel, before).is_err()) {
-            self.say(Statement::StopReceiver).await?;
-            let now = self.look().await?;
+            self.execute(Statement::StopReceiver).await?;
+            let now = self.probe().await?;
             let received = now.channels.iter().fold(GtidSet::default(), |set, it| set.union(&it.received));
             let wait_ms = self.left_ms() / 2;
-            self.say(Statement::WaitApplied(received, wait_ms)).await?;
-            let stopped = self.look().await?;
+            self.execute(Statement::WaitApplied(received, wait_ms)).await?;
+            let stopped = self.probe().await?;
             let settled = stopped.channels.iter().try_for_each(|channel| drained(channel, &stopped));
             if settled.is_err() && receives {
-                self.say(Statement::StartReceiver).await?;
+                self.execute(Statement::StartReceiver).await?;
             }
             settled?;
         }
-        self.say(Statement::StopReplication).await
+        self.execute(Statement::StopReplication).await
     }
 
     async fn repoint(
@@ -382,20 +382,20 @@ impl Work<'_> {
         semi_sync: Option<bool>,
         within: Option<&GtidSet>,
     ) -> Result<(), Failed> {
-        let seen = self.look().await?;
+        let seen = self.probe().await?;
         let more = within.map(|set| seen.total().subtract(set)).unwrap_or_default();
         if !more.is_empty() {
             return Err(Failed::Precondition(format!("it has {more}, which {source} has not")));
         }
         check_one_channel(&seen)?;
         let live = seen.repoints_live();
-        if live { self.say(Statement::StopReceiver).await } else { self.stop_drained(&seen).await }?;
-        self.say(Statement::ChangeSource(index_of(source), life_of(source))).await?;
+        if live { self.execute(Statement::StopReceiver).await } else { self.stop_drained(&seen).await }?;
+        self.execute(Statement::ChangeSource(index_of(source), life_of(source))).await?;
         if let Some(on) = semi_sync {
-            self.say(Statement::SemiSyncReplica(on)).await?;
+            self.execute(Statement::SemiSyncReplica(on)).await?;
         }
-        self.say(Statement::StartReceiver).await?;
-        if live { Ok(()) } else { self.say(Statement::StartApplier).await }
+        self.execute(Statement::StartReceiver).await?;
+        if live { Ok(()) } else { self.execute(Statement::StartApplier).await }
     }
 }
 

@@ -7,7 +7,7 @@
 use baton_core::policy::Policy;
 
 use super::{
-    faults::{Fault, Kind, Target, Way, When},
+    faults::{Direction, Fault, Kind, Target, When},
     fleet::Fleet,
     random::Random,
     scenario::{WARM_MS, hide},
@@ -28,7 +28,7 @@ pub struct Aim {
     pub wait_count: u32,
     pub plan: Vec<Fault>,
     /// Whether every server must replicate at the end, even if the status reports a problem for it.
-    pub ends_well: bool,
+    pub ends_healthy: bool,
 }
 
 /// Maps a seed offset to a scenario index, counted across both lists.
@@ -37,7 +37,7 @@ fn aim(number: u64) -> u64 {
 }
 
 /// Gives all servers the recommended configuration.
-pub fn by_the_book(fleet: &mut Fleet) {
+pub fn use_recommended_config(fleet: &mut Fleet) {
     for server in &mut fleet.servers {
         let config = &mut server.config;
         (config.boots_fenced, config.skip_replica_start, config.relay_log_recovery) = (true, true, false);
@@ -69,7 +69,7 @@ impl Aim {
     /// number of statements that a failover sends.
     fn later(number: u64, random: &mut Random) -> Self {
         let at = random.below(1000);
-        let out_of_reach = |target| Kind::CutFromOperators { target, way: Way::Both, leader_alone: false };
+        let out_of_reach = |target| Kind::CutFromOperators { target, way: Direction::Both, leader_alone: false };
         let kill = fault(at + 500, Kind::Kill(Target::Primary), TO_THE_END_MS);
         // The new primary becomes writable, but the executor never receives the response.
         let lost = opened(out_of_reach(Target::Chosen), TO_THE_END_MS);
@@ -96,7 +96,7 @@ impl Aim {
                 (0, vec![fault(at, out_of_reach(Target::Primary), TO_THE_END_MS), force])
             }
         };
-        Self { servers: 4, wait_count, plan, ends_well: false }
+        Self { servers: 4, wait_count, plan, ends_healthy: false }
     }
 
     fn first(number: u64, random: &mut Random) -> Self {
@@ -105,7 +105,7 @@ impl Aim {
         let at = random.below(1000);
         let long = 4000 + random.below(4000);
         let primary = Target::Primary;
-        let cut_off = Kind::CutFromOperators { target: primary, way: Way::Both, leader_alone: false };
+        let cut_off = Kind::CutFromOperators { target: primary, way: Direction::Both, leader_alone: false };
         let (servers, wait_count, plan) = match aim(number) {
             // The primary and one semi-sync replica are partitioned from the operators, so one receiver too few can be
             // stopped.
@@ -123,7 +123,7 @@ impl Aim {
             3 => {
                 let (lags, cut) = if random.chance(50) { (0, 1) } else { (1, 0) };
                 let lag = fault(at, Kind::Lag(Target::Replica(lags), 3000), 9000);
-                let cut = fault(at + 1500, Kind::CutFromServers(Target::Replica(cut), Way::Both), 1300);
+                let cut = fault(at + 1500, Kind::CutFromServers(Target::Replica(cut), Direction::Both), 1300);
                 (3, 1, vec![lag, cut, fault(at + 2300, Kind::Kill(primary), long)])
             }
             4 => {
@@ -170,7 +170,7 @@ impl Aim {
             }
             // Crash recovery on the primary commits transactions that never got a semi-sync ACK.
             12 => {
-                let cut = fault(at, Kind::CutFromServers(primary, Way::Out), 1500);
+                let cut = fault(at, Kind::CutFromServers(primary, Direction::Out), 1500);
                 (3, 1, vec![cut, fault(at + 400, Kind::Kill(primary), 1500)])
             }
             // A user forces a failover, and the primary then becomes unreachable but keeps running.
@@ -178,7 +178,7 @@ impl Aim {
             // The operators are on the minority side of a network partition.
             14 => (3, random.pick(&[0, 1]), vec![fault(at, Kind::Split(0b10), long)]),
             // The operators and one replica cannot reach the primary. Another replica still receives its heartbeats.
-            15 => (4, 1, vec![fault(at, cut_off, long), fault(at, Kind::CutFromServers(other, Way::Both), long)]),
+            15 => (4, 1, vec![fault(at, cut_off, long), fault(at, Kind::CutFromServers(other, Direction::Both), long)]),
             // All replicas restarted without starting replication, and the operators cannot reach the primary.
             16 => {
                 let kill = (0..2).map(|number| fault(at, Kind::Kill(Target::Replica(number)), 200));
@@ -187,13 +187,13 @@ impl Aim {
             // The new primary freezes shortly after its promotion.
             _ => (4, 1, vec![fault(at, Kind::Kill(primary), 1000), fault(at + 3000, Kind::Freeze(primary), long)]),
         };
-        let ends_well = matches!(aim(number), 10 | 11);
-        Self { servers, wait_count, plan, ends_well }
+        let ends_healthy = matches!(aim(number), 10 | 11);
+        Self { servers, wait_count, plan, ends_healthy }
     }
 
     /// Applies the server configuration and policy that the scenario needs.
     pub fn set_up(number: u64, fleet: &mut Fleet, policy: &mut Policy) {
-        by_the_book(fleet);
+        use_recommended_config(fleet);
         match aim(number) {
             1 => hide(fleet, policy),
             2 | 19 | 20 => (fleet.servers[0].config.boots_fenced, fleet.servers[0].config.source_side) = (false, true),

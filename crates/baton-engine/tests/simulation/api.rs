@@ -27,7 +27,7 @@ use super::quarantine::Quarantine;
 
 /// Precondition under which a record is written.
 #[derive(Debug, Clone)]
-pub enum Ground {
+pub enum WriteMode {
     /// The record is new, or was abandoned before any server was changed.
     Begin,
     /// The writer is already the record's executor.
@@ -181,8 +181,8 @@ impl Api {
     pub fn checked(&mut self, asked: &Request, checked: &Checked) {
         self.writes += 1;
         let begins = checked.servers().is_some() && asked.switchover.is_some_and(|wish| !wish.dry_run);
-        let goes_on = begins || checked.waits;
-        self.requests.retain(|request| request.uid != asked.uid || goes_on);
+        let stays_open = begins || checked.waits;
+        self.requests.retain(|request| request.uid != asked.uid || stays_open);
     }
 
     /// Creates a record, unless it already exists.
@@ -217,38 +217,38 @@ impl Api {
         Ok(())
     }
 
-    pub fn write(&mut self, name: &str, recovery: &Recovery, ground: &Ground) -> Result<(), JournalError> {
+    pub fn write(&mut self, name: &str, recovery: &Recovery, mode: &WriteMode) -> Result<(), JournalError> {
         let Some(stored) = self.records.get_mut(name) else {
             let deleted = self.deleted.as_ref().is_some_and(|(_, record)| record.record == name);
             let error = if deleted { JournalError::Lost } else { JournalError::Unavailable };
             return Err(error(format!("{name} is not there")));
         };
         let before = stored.status.as_ref();
-        if matches!(ground, Ground::Begin) && before.is_some_and(|status| status.phase != Phase::Pending) {
+        if matches!(mode, WriteMode::Begin) && before.is_some_and(|status| status.phase != Phase::Pending) {
             return Err(JournalError::Lost(format!("{name} was carried out before")));
         }
         let executor = before.map(|status| status.executor.clone());
         let elsewhere = || JournalError::Unavailable(format!("{name} is not this process' to claim"));
-        match (ground, stored.hold()) {
-            (Ground::Over(_), Some(_)) => return Err(elsewhere()),
-            (Ground::Taken(version), hold) if hold.as_ref().map(|hold| &hold.version) != Some(version) => {
+        match (mode, stored.hold()) {
+            (WriteMode::Over(_), Some(_)) => return Err(elsewhere()),
+            (WriteMode::Taken(version), hold) if hold.as_ref().map(|hold| &hold.version) != Some(version) => {
                 return Err(elsewhere());
             }
             _ => {}
         }
-        let executor = executor.filter(|executor| !executor.is_empty() || matches!(ground, Ground::Taken(_)));
-        let ours = match (ground, &executor) {
+        let executor = executor.filter(|executor| !executor.is_empty() || matches!(mode, WriteMode::Taken(_)));
+        let ours = match (mode, &executor) {
             (_, Some(executor)) if *executor == recovery.executor => true,
-            (Ground::Begin, None) => true,
-            (Ground::Over(from), Some(executor)) => executor == from,
-            (Ground::Taken(_), _) => true,
+            (WriteMode::Begin, None) => true,
+            (WriteMode::Over(from), Some(executor)) => executor == from,
+            (WriteMode::Taken(_), _) => true,
             _ => false,
         };
         if !ours {
             return Err(JournalError::Lost(format!("{name} is carried out by {executor:?}")));
         }
         let mut status = recovery.clone();
-        if matches!(ground, Ground::Leave) {
+        if matches!(mode, WriteMode::Leave) {
             status.executor.clear();
         }
         stored.status = Some(status);

@@ -12,7 +12,7 @@ use baton_core::{
 };
 
 use super::{
-    aimed::by_the_book,
+    aimed::use_recommended_config,
     faults::{Fault, Kind, Target, When},
     fleet::Fleet,
     random::Random,
@@ -46,22 +46,23 @@ pub struct Changes {
     /// Whether the seed is in a range that has these changes.
     drawn: bool,
     /// Whether the run has no other random faults.
-    pub calm: bool,
+    pub no_other_faults: bool,
     /// Whether the servers run in pods.
     pods: bool,
     /// Index of the server under maintenance.
-    resting: Option<usize>,
+    maintenance_server: Option<usize>,
     /// Whether the maintenance ends when the faults are healed.
-    rest_ends: bool,
+    maintenance_ends: bool,
     /// Whether a user has stopped replication on the server under maintenance.
     stopped: bool,
 }
 
 impl Changes {
     pub fn draw(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Self {
-        let mut changes = Self { drawn: true, calm: random.chance(50), pods: random.chance(70), ..Self::default() };
-        if changes.calm {
-            calm(fleet, policy, plan);
+        let mut changes =
+            Self { drawn: true, no_other_faults: random.chance(50), pods: random.chance(70), ..Self::default() };
+        if changes.no_other_faults {
+            remove_other_faults(fleet, policy, plan);
             let when = When::At(WARM_MS + random.below(2000));
             plan.push(Fault { when, kind: random.pick(&LOSSES), for_ms: time(random) });
         }
@@ -77,10 +78,10 @@ impl Changes {
         }
         if random.chance(50) {
             let replicas = fleet.servers[1..].iter().filter(|server| !server.hidden).map(|server| server.index);
-            changes.resting = Some(random.pick(&replicas.collect::<Vec<_>>()));
+            changes.maintenance_server = Some(random.pick(&replicas.collect::<Vec<_>>()));
             // A run that must end healthy ends the maintenance, because the other replicas may be too few for
             // semi-sync.
-            changes.rest_ends = changes.calm || random.chance(50);
+            changes.maintenance_ends = changes.no_other_faults || random.chance(50);
             if random.chance(60) {
                 // Stop the replica early, so that all operators see it before the first fault.
                 let when = When::At(600 + random.below(600));
@@ -93,10 +94,10 @@ impl Changes {
     /// Plans a stall of the primary's disk. A run with other faults may get a second stall, on the primary or on the
     /// chosen server.
     pub fn stall(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Self {
-        let changes = Self { drawn: true, calm: random.chance(50), ..Self::default() };
+        let changes = Self { drawn: true, no_other_faults: random.chance(50), ..Self::default() };
         let mut stalls = vec![(When::At(WARM_MS + random.below(2000)), Target::Primary)];
-        if changes.calm {
-            calm(fleet, policy, plan);
+        if changes.no_other_faults {
+            remove_other_faults(fleet, policy, plan);
         } else if random.chance(50) {
             stalls.push((moment(random), random.pick(&[Target::Primary, Target::Chosen])));
         }
@@ -123,27 +124,27 @@ fn moment(random: &mut Random) -> When {
 }
 
 /// Removes all planned faults except switchovers, and all settings that could leave the cluster waiting for a user.
-pub fn calm(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
-    by_the_book(fleet);
+pub fn remove_other_faults(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
+    use_recommended_config(fleet);
     fleet.servers.iter_mut().for_each(|server| server.hidden = false);
     plan.retain(|fault| matches!(fault.kind, Kind::SwitchOver(_)));
     policy.promotion.registered.clear();
     (policy.failover.block_ms, policy.failover.read_only) = (0, Mode::Automatic);
-    if let Some(wish) = &mut policy.semi_sync {
-        wish.zones = 1;
+    if let Some(semi_sync) = &mut policy.semi_sync {
+        semi_sync.zones = 1;
     }
 }
 
 /// The parts of the spec that change during a run.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Wishes {
+pub struct SpecChanges {
     /// The pods that have an address, or `None` if the spec lists servers by address.
     pods: Option<BTreeMap<ServerAddr, ServerFacts>>,
     maintenance: BTreeSet<ServerAddr>,
     paused: bool,
 }
 
-impl Wishes {
+impl SpecChanges {
     pub fn write(&self, policy: &mut Policy) {
         if let Some(pods) = &self.pods {
             policy.servers.clone_from(pods);
@@ -165,29 +166,29 @@ impl Server {
 }
 
 impl State {
-    pub fn wishes(&self) -> Wishes {
+    pub fn spec_changes(&self) -> SpecChanges {
         let named = self.fleet.servers.iter().filter(|server| server.addressed && !server.hidden);
         let pod = |server: &Server| (server.addr(), ServerFacts { pod: true, ..ServerFacts::default() });
-        Wishes {
+        SpecChanges {
             pods: self.changes.pods.then(|| named.map(pod).collect()),
             // Maintenance is specified by address, as in a real spec.
-            maintenance: self.resting().map(|server| addr_of(server, 0)).into_iter().collect(),
+            maintenance: self.maintenance_server().map(|server| addr_of(server, 0)).into_iter().collect(),
             paused: self.api.paused,
         }
     }
 
-    fn resting(&self) -> Option<usize> {
-        self.changes.resting.filter(|_| !(self.healed && self.changes.rest_ends))
+    fn maintenance_server(&self) -> Option<usize> {
+        self.changes.maintenance_server.filter(|_| !(self.healed && self.changes.maintenance_ends))
     }
 
     /// Checks whether a server was under maintenance at any time in this run.
-    pub fn has_rested(&self, server: usize) -> bool {
-        self.changes.resting == Some(server)
+    pub fn was_in_maintenance(&self, server: usize) -> bool {
+        self.changes.maintenance_server == Some(server)
     }
 
     /// Checks whether a server is under maintenance. A pod that was recreated at another address no longer is.
-    pub fn rests(&self, server: usize) -> bool {
-        self.resting() == Some(server) && self.fleet.servers[server].life == 0
+    pub fn in_maintenance(&self, server: usize) -> bool {
+        self.maintenance_server() == Some(server) && self.fleet.servers[server].life == 0
     }
 
     /// Returns the server that clients reach at the routed address.
@@ -201,7 +202,7 @@ impl State {
     pub fn kill(&mut self, server: usize) {
         let lived = self.fleet.servers[server].power != Power::Dead;
         self.fleet.kill(server);
-        self.changes.stopped &= self.changes.resting != Some(server);
+        self.changes.stopped &= self.changes.maintenance_server != Some(server);
         let found = &mut self.fleet.servers[server];
         if !self.changes.pods || !lived || found.life + 1 == LIVES || self.random.chance(30) {
             return;
@@ -231,7 +232,7 @@ impl State {
     ///
     /// The simulation does not kill all operators at such a time. No process would know which server is the primary or
     /// which one it replaced (`docs/safety.md`, "Known limits").
-    pub fn known_to_one(&self) -> bool {
+    pub fn is_known_only_to_executor(&self) -> bool {
         let deleted = self.api.deleted.as_ref();
         self.is_record_gone() && deleted.is_some_and(|(at, _)| self.fleet.now < at + ALONE_MS)
     }
@@ -245,13 +246,14 @@ impl State {
     /// `newest`.
     pub fn opened_unrecorded(&self, newest: Epoch) -> Option<usize> {
         let (_, record) = self.api.deleted.as_ref().filter(|(_, record)| record.epoch > newest)?;
-        let opened = self.fleet.servers.iter().filter(|server| server.opened > 0 && server.reign == record.epoch);
+        let opened =
+            self.fleet.servers.iter().filter(|server| server.opened > 0 && server.writable_epoch == record.epoch);
         opened.max_by_key(|server| server.opened).map(|server| server.index)
     }
 
     /// Stops replication on the replica under maintenance, as a user would.
     pub fn stop_replica(&mut self) {
-        if let Some(server) = self.resting().filter(|server| self.fleet.servers[*server].runs()) {
+        if let Some(server) = self.maintenance_server().filter(|server| self.fleet.servers[*server].runs()) {
             self.fleet.stop_replication(server);
             self.changes.stopped = true;
         }
@@ -259,9 +261,9 @@ impl State {
 
     /// Checks that Baton does not start a replica that a user stopped for maintenance, unless the new primary may need
     /// its semi-sync ACKs to commit.
-    pub fn judge_start(&mut self, server: usize) {
+    pub fn check_receiver_start(&mut self, server: usize) {
         let needed = self.under_way().is_some_and(|record| record.wait_count > 0);
-        if self.changes.stopped && self.rests(server) {
+        if self.changes.stopped && self.in_maintenance(server) {
             self.changes.stopped = false;
             if !needed {
                 self.fleet.fail(|| format!("maintenance: {server} is started, and a person had stopped it"));
@@ -271,7 +273,7 @@ impl State {
 
     /// Repoints replicas whose source pod was recreated before they first connected, as a user would. Such a replica
     /// reports no source UUID, so Baton cannot identify its source (`docs/safety.md`, "Known limits").
-    pub fn lead_lost_replicas(&mut self) {
+    pub fn repoint_lost_replicas(&mut self) {
         let lives: Vec<_> = self.fleet.servers.iter().map(|server| server.life).collect();
         for channel in self.fleet.servers.iter_mut().filter_map(|server| server.channel.as_mut()) {
             channel.life = if channel.met { channel.life } else { lives[channel.source] };
@@ -281,7 +283,9 @@ impl State {
     /// Ends the maintenance. The user then restarts the stopped replica, like one that booted without starting
     /// replication.
     pub fn end_maintenance(&mut self) {
-        if let Some(server) = self.changes.resting.filter(|_| self.changes.rest_ends && self.changes.stopped) {
+        if let Some(server) =
+            self.changes.maintenance_server.filter(|_| self.changes.maintenance_ends && self.changes.stopped)
+        {
             self.changes.stopped = false;
             self.fleet.servers[server].idle = true;
         }
@@ -289,7 +293,7 @@ impl State {
 
     /// Returns the replicas that the simulated user restarts: the primary's direct replicas and, in seeds with changes,
     /// all replicas below them.
-    pub fn looked_after(&self, primary: usize) -> Vec<usize> {
+    pub fn user_managed_replicas(&self, primary: usize) -> Vec<usize> {
         let mut found = self.fleet.replicas_of(primary);
         let mut next = 0;
         while self.changes.drawn && next < found.len() {
@@ -305,13 +309,13 @@ impl State {
     ///
     /// In seeds with changes, errant transactions are a valid excuse. Baton then does not make a read-only primary
     /// writable (`docs/safety.md`, "Known limits"), and a writable primary may have too few semi-sync replicas left.
-    pub fn has_to_end_well(&self) -> bool {
+    pub fn must_end_healthy(&self) -> bool {
         let primary = &self.fleet.servers[self.primary()];
         let (has, all) = (primary.log(), &self.fleet.servers);
         let clean = all.iter().filter(|server| has.contains(&server.log())).count();
         let stays_closed = !primary.open() && clean < all.len();
         let alone = clean <= primary.wait_count as usize;
         // If a failover's record is gone for good, Baton does not repoint replicas to its new primary.
-        self.ends_well && !(self.changes.drawn && (stays_closed || alone || self.is_record_gone()))
+        self.ends_healthy && !(self.changes.drawn && (stays_closed || alone || self.is_record_gone()))
     }
 }

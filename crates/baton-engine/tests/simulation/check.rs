@@ -21,24 +21,24 @@ pub fn always(state: &mut State) {
     }
     state.fleet.semi_sync = waits(state);
     if state.fleet.semi_sync {
-        one_acknowledges(state);
+        check_single_confirmer(state);
         routed_has_everything(state);
     }
     epochs_grow(state);
     routed_was_opened(state);
-    state.check_promise();
+    state.check_readiness_claim();
     if state.rebuilds.enabled {
         state.observe_rebuilds();
     }
     if state.checked_writes != state.api.writes {
         state.checked_writes = state.api.writes;
-        records_say_why(state, |record| record.phase.finished());
+        check_record_messages(state, |record| record.phase.finished());
         state.check_reported_loss();
     }
 }
 
 /// Checks that each record selected by `of` explains its outcome (I11).
-fn records_say_why(state: &mut State, of: fn(&Recovery) -> bool) {
+fn check_record_messages(state: &mut State, of: fn(&Recovery) -> bool) {
     let silent = |record: &&Recovery| {
         let given_up = matches!(record.phase, Phase::Failed | Phase::Refused) && record.message.is_empty();
         let unjudged = record.part == Part::Primary && record.lost.is_none();
@@ -47,8 +47,8 @@ fn records_say_why(state: &mut State, of: fn(&Recovery) -> bool) {
     };
     let all = state.api.records.values().filter_map(|stored| stored.status.as_ref());
     let found = all.filter(|record| of(record)).find(silent);
-    if let Some(told) = found.map(|it| format!("I11: {} does not say why it ended as {:?}", it.record, it.phase)) {
-        state.fleet.fail(|| told);
+    if let Some(message) = found.map(|it| format!("I11: {} does not say why it ended as {:?}", it.record, it.phase)) {
+        state.fleet.fail(|| message);
     }
 }
 
@@ -56,17 +56,17 @@ fn records_say_why(state: &mut State, of: fn(&Recovery) -> bool) {
 /// operator never saw and that has an unknown semi-sync replica. By forcing it, the user confirms that no such replica
 /// exists (`docs/safety.md`, "Known limits").
 fn waits(state: &State) -> bool {
-    let vouched = |record: &Recovery| {
+    let forced_without_proof = |record: &Recovery| {
         record.cause.is_forced() && record.wait_count > 0 && !record.lossless && record.phase.promoted()
     };
     let mut records = state.api.records.values().filter_map(|stored| stored.status.as_ref());
     let hidden = state.fleet.servers.iter().any(|server| server.hidden);
-    state.fleet.semi_sync && !(hidden && records.any(vouched))
+    state.fleet.semi_sync && !(hidden && records.any(forced_without_proof))
 }
 
 /// Checks that no two servers can confirm commits at the same time (I3). This requires semi-sync, because nothing else
 /// can stop an unreachable primary from confirming commits.
-fn one_acknowledges(state: &mut State) {
+fn check_single_confirmer(state: &mut State) {
     let fleet = &state.fleet;
     let open = fleet.servers.iter().filter(|server| server.runs() && server.open());
     if open.clone().count() < 2 {
@@ -84,7 +84,7 @@ fn one_acknowledges(state: &mut State) {
 /// commit.
 fn routed_has_everything(state: &mut State) {
     let Some(routed) = state.routed().filter(|routed| *routed == state.primary()) else { return };
-    let checked = Some((routed, state.fleet.servers[routed].opened, state.fleet.count_told));
+    let checked = Some((routed, state.fleet.servers[routed].opened, state.fleet.confirmed_count));
     if state.checked == checked {
         return;
     }
@@ -117,44 +117,44 @@ fn epochs_grow(state: &mut State) {
 }
 
 /// Returns the status that the leader reports, or `None` unless there is exactly one leader.
-pub fn shown(state: &State) -> Option<&ClusterView> {
-    let mut leaders = state.seats.iter().filter(|seat| seat.leads);
-    leaders.next().filter(|_| leaders.next().is_none()).and_then(|seat| seat.view.as_ref())
+pub fn leader_view(state: &State) -> Option<&ClusterView> {
+    let mut leaders = state.operators.iter().filter(|operator_state| operator_state.leads);
+    leaders.next().filter(|_| leaders.next().is_none()).and_then(|operator_state| operator_state.view.as_ref())
 }
 
 /// Returns the routed primary if it has confirmed a write after `since` and no recovery is running (I6).
 pub fn writable(state: &State, since: u64) -> Option<usize> {
     let routed = state.routed()?;
     let server = &state.fleet.servers[routed];
-    let told = state.fleet.told.is_some_and(|told| told.server == routed && told.at > since);
-    let rests = state.api.unfinished().is_none() && shown(state).is_some_and(|view| view.recovering.is_none());
-    (server.runs() && server.open() && told && rests).then_some(routed)
+    let confirmed = state.fleet.last_confirmed.is_some_and(|last| last.server == routed && last.at > since);
+    let idle = state.api.unfinished().is_none() && leader_view(state).is_some_and(|view| view.recovering.is_none());
+    (server.runs() && server.open() && confirmed && idle).then_some(routed)
 }
 
 /// Returns the reason that the status gives for the cluster not being writable (I6).
 pub fn why_not(state: &State) -> Option<String> {
-    let view = shown(state)?;
+    let view = leader_view(state)?;
     let locked = view.analyses.iter().find(|analysis| analysis.code.starts_with("LockedSemiSync"));
     match locked {
         Some(locked) => Some(locked.code.clone()),
         None if view.writable.value != Some(true) => {
             let refused = state.api.newest().filter(|record| record.phase == Phase::Refused);
             let why = refused.map(|record| format!(": {}", record.message)).unwrap_or_default();
-            Some(format!("{}{}", view.writable.reason, words(&why)))
+            Some(format!("{}{}", view.writable.reason, mask_digits(&why)))
         }
         None => None,
     }
 }
 
 /// Masks the digits in a reason, so that equal reasons can be counted.
-fn words(text: &str) -> String {
+fn mask_digits(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect()
 }
 
 /// Describes a server that has not converged with the primary although the status does not report it (I5).
-pub fn apart(state: &State, primary: usize) -> Option<String> {
+pub fn divergence(state: &State, primary: usize) -> Option<String> {
     let fleet = &state.fleet;
-    let view = shown(state)?;
+    let view = leader_view(state)?;
     let newest = state.api.newest().map(|record| record.message.as_str()).unwrap_or_default();
     let in_record = |index: usize| {
         let mut addresses = (0..=fleet.servers[index].life).map(|life| addr_of(index, life).to_string());
@@ -164,21 +164,23 @@ pub fn apart(state: &State, primary: usize) -> Option<String> {
     // maintenance (`docs/safety.md`, "Known limits").
     let left = |index: usize| {
         let stopped = fleet.servers[index].channel.as_ref().is_none_or(|it| it.receiver == Receiver::Stopped);
-        stopped && (state.is_record_gone() || state.has_rested(index)) && is_told(view, &fleet.servers[index].addr())
+        stopped
+            && (state.is_record_gone() || state.was_in_maintenance(index))
+            && is_reported(view, &fleet.servers[index].addr())
     };
     // Crash recovery may commit unconfirmed transactions, so a quarantine is valid even in a run that must end healthy.
     let quarantined = |index: usize| view.quarantined.iter().any(|it| index_of(&it.server) == index);
-    let excused = |index: usize| match state.ends_well {
+    let excused = |index: usize| match state.ends_healthy {
         true => quarantined(index) || left(index),
-        false => is_told(view, &fleet.servers[index].addr()) || in_record(index),
+        false => is_reported(view, &fleet.servers[index].addr()) || in_record(index),
     };
     // A replica of a server with a reported problem is excused too, because it cannot get more than its source has.
     let above = |index: &usize| fleet.servers[*index].channel.as_ref().map(|channel| channel.source);
-    let told = |index: usize| match state.ends_well {
+    let reported = |index: usize| match state.ends_healthy {
         true => excused(index),
         false => std::iter::successors(Some(index), above).take(fleet.servers.len()).any(excused),
     };
-    differs(state, primary, &(0..fleet.servers.len()).filter(|it| told(*it)).collect())
+    differs(state, primary, &(0..fleet.servers.len()).filter(|it| reported(*it)).collect())
 }
 
 /// Checks whether all servers have converged with the primary.
@@ -186,18 +188,19 @@ pub fn all_same(state: &State, primary: usize) -> bool {
     differs(state, primary, &BTreeSet::new()).is_none()
 }
 
-/// Describes the first server that has not converged with the primary, ignoring those in `apart_from`.
-fn differs(state: &State, primary: usize, apart_from: &BTreeSet<usize>) -> Option<String> {
+/// Describes the first server that has not converged with the primary, ignoring those in `excluded`.
+fn differs(state: &State, primary: usize, excluded: &BTreeSet<usize>) -> Option<String> {
     let fleet = &state.fleet;
     let whole = &fleet.servers[primary].executed;
-    let counts =
-        |it: &usize| *it != primary && !fleet.servers[*it].hidden && !is_forgotten(state, *it) && !state.rests(*it);
-    let others = (0..fleet.servers.len()).filter(|it| counts(it) && !apart_from.contains(it));
+    let counts = |it: &usize| {
+        *it != primary && !fleet.servers[*it].hidden && !is_forgotten(state, *it) && !state.in_maintenance(*it)
+    };
+    let others = (0..fleet.servers.len()).filter(|it| counts(it) && !excluded.contains(it));
     others.map(|index| &fleet.servers[index]).find_map(|server| {
         if server.open() {
             return Some(format!("I9: {} accepts writes beside {primary}", server.index));
         }
-        let follows = leads_to(state, server.index, primary);
+        let follows = replicates_from(state, server.index, primary);
         let same = server.executed == *whole && fleet.live(server.index);
         (!follows || !same).then(|| {
             let (lacks, extra) = (whole.subtract(&server.executed), server.executed.subtract(whole));
@@ -215,11 +218,11 @@ fn is_forgotten(state: &State, index: usize) -> bool {
     let newest = records.clone().max_by_key(|record| record.epoch);
     let replaced = |record: &Recovery| index_of(&record.old_primary) == index;
     let before = !newest.is_some_and(replaced) && records.into_iter().any(replaced);
-    before && shown(state).is_some_and(|view| view.servers.iter().all(|server| index_of(&server.addr) != index))
+    before && leader_view(state).is_some_and(|view| view.servers.iter().all(|server| index_of(&server.addr) != index))
 }
 
 /// Checks whether a server replicates from the primary, directly or through other servers.
-fn leads_to(state: &State, server: usize, primary: usize) -> bool {
+fn replicates_from(state: &State, server: usize, primary: usize) -> bool {
     let source = |index: &usize| {
         let channel = state.fleet.servers[*index].channel.as_ref().filter(|channel| channel.applier)?;
         Some(channel.source).filter(|_| *index != primary && state.fleet.live(*index))
@@ -228,7 +231,7 @@ fn leads_to(state: &State, server: usize, primary: usize) -> bool {
 }
 
 /// Checks whether the status reports any problem for a server.
-fn is_told(view: &ClusterView, addr: &ServerAddr) -> bool {
+fn is_reported(view: &ClusterView, addr: &ServerAddr) -> bool {
     let problems =
         view.servers.iter().any(|server| server.addr == *addr && (server.rebuilding || !server.problems.is_empty()));
     let not_replicating = view.replicating.value != Some(true) && view.replicating.message.contains(&addr.to_string());
@@ -238,7 +241,7 @@ fn is_told(view: &ClusterView, addr: &ServerAddr) -> bool {
 /// Checks the invariants that must hold at the end of a run, given the final primary.
 pub fn finally(state: &mut State, primary: usize) {
     if state.fleet.semi_sync {
-        state.look_for_unanswered();
+        state.check_unanswered_writes();
     }
     let executed = state.fleet.servers[primary].executed.clone();
     if state.fleet.semi_sync {
@@ -251,7 +254,7 @@ pub fn finally(state: &mut State, primary: usize) {
             state.fleet.fail(|| format!("I4: {unread} was read and is not on the final primary {primary}"));
         }
     }
-    records_say_why(state, |_| true);
+    check_record_messages(state, |_| true);
     if state.routed() != Some(primary) {
         let route = state.api.route.clone();
         state.fleet.fail(|| format!("I9: clients are routed to {route:?}, the primary is {primary}"));

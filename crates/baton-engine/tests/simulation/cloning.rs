@@ -18,7 +18,7 @@ use super::{
     fleet::{Event, Fleet},
     server::{Channel, Power, Server, index_of, uuid},
     sim::State,
-    statements::{Answer, following},
+    statements::{Response, following},
 };
 
 /// MySQL error number for a failed check at the start of a clone.
@@ -114,15 +114,15 @@ impl Server {
 
 impl Fleet {
     /// Executes or continues a statement of a rebuild session.
-    pub fn execute_clone(&mut self, index: usize, session: u64, statement: &CloneStatement) -> Answer {
+    pub fn execute_clone(&mut self, index: usize, session: u64, statement: &CloneStatement) -> Response {
         let server = &mut self.servers[index];
         match statement {
-            CloneStatement::Facts => return Answer::Facts(Box::new(server.clone_facts())),
-            CloneStatement::Status => return Answer::CloneStatus(server.clone_status(self.now)),
+            CloneStatement::Facts => return Response::Facts(Box::new(server.clone_facts())),
+            CloneStatement::Status => return Response::CloneStatus(server.clone_status(self.now)),
             CloneStatement::Lock => {
                 let free = server.sessions.values().all(|other| !other.rebuild_lock);
                 server.sessions.get_mut(&session).unwrap().rebuild_lock = free;
-                return Answer::Holds(free);
+                return Response::Holds(free);
             }
             CloneStatement::Start(plan) => return self.run_clone(index, session, plan),
             CloneStatement::Kill(id) if server.clone.as_ref().is_some_and(|clone| clone.session == *id) => {
@@ -131,21 +131,21 @@ impl Fleet {
             CloneStatement::Restore(of) if *of == uuid(index) && server.read_only => server.super_read_only = true,
             CloneStatement::Kill(_) | CloneStatement::Restore(_) => {}
         }
-        Answer::Done
+        Response::Done
     }
 
     /// Starts the clone, or waits for the one that this session has started. A successful clone never responds, because
     /// the restart closes the connection.
-    fn run_clone(&mut self, index: usize, session: u64, plan: &Plan) -> Answer {
+    fn run_clone(&mut self, index: usize, session: u64, plan: &Plan) -> Response {
         let server = &self.servers[index];
         if let Some(clone) = server.clone.as_ref().filter(|clone| clone.session == session) {
-            return if clone.is_running() { Answer::Wait } else { Answer::Refused(FAILED, "the clone failed") };
+            return if clone.is_running() { Response::Wait } else { Response::Refused(FAILED, "the clone failed") };
         }
         if holds(Rule::ServerDecides) && !server.matches_plan(session, plan, self.now) {
-            return Answer::Refused(REFUSED, "the server does not match the plan");
+            return Response::Refused(REFUSED, "the server does not match the plan");
         }
         self.start_clone(index, session, index_of(&plan.donor));
-        Answer::Wait
+        Response::Wait
     }
 
     /// Changes the recipient's settings and starts a clone, without any check.
@@ -190,7 +190,7 @@ impl State {
                 let server = &mut self.fleet.servers[index];
                 (server.executed, server.channel) = (GtidSet::default(), None);
                 (clone.stage, clone.partial) = (Stage::Copying, true);
-                self.say(|| format!("server {index} is emptied for a clone of {from}"));
+                self.log_event(|| format!("server {index} is emptied for a clone of {from}"));
             }
             Stage::Copying if !donor_died => clone.copied_ms += if connected { STEP_MS } else { 0 },
             _ => clone.stage = Stage::Failed,
@@ -198,7 +198,7 @@ impl State {
         let complete = clone.stage == Stage::Copying && clone.copied_ms >= self.rebuilds.clone_ms;
         self.fleet.servers[index].clone = Some(clone);
         if complete {
-            self.say(|| format!("server {index} is cloned and restarts"));
+            self.log_event(|| format!("server {index} is cloned and restarts"));
             self.fleet.complete_clone(index, from);
         } else {
             self.fleet.after(STEP_MS, Event::Clone(index));

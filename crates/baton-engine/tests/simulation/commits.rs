@@ -8,24 +8,24 @@ use baton_core::{
 };
 
 use super::{
-    actions::{Failed, Work, drained},
-    statements::{Answer, Statement},
+    actions::{Failed, RunningAction, drained},
+    statements::{Response, Statement},
 };
 
 /// Timeout of the operator's empty commit, in milliseconds.
 const EMPTY_COMMIT_MS: u64 = 1000;
 
-impl Work<'_> {
+impl RunningAction<'_> {
     pub(super) async fn newest_epoch(&mut self) -> Result<Epoch, Failed> {
-        let answer = self.ask(Statement::NewestEpoch).await?;
-        if let Answer::Epoch(newest) = answer { Ok(newest) } else { Err(Failed::Session(FailureKind::NotMysql)) }
+        let answer = self.query(Statement::NewestEpoch).await?;
+        if let Response::Epoch(newest) = answer { Ok(newest) } else { Err(Failed::Session(FailureKind::NotMysql)) }
     }
 
     pub(super) async fn write_epoch(&mut self, epoch: Epoch, wait_ms: u64) -> Result<(), Failed> {
-        self.look().await?;
-        self.say(Statement::StopReplication).await?;
+        self.probe().await?;
+        self.execute(Statement::StopReplication).await?;
         self.still_claimed().await?;
-        self.say(Statement::AdministratorsOnly).await?;
+        self.execute(Statement::AdministratorsOnly).await?;
         let newest = self.newest_epoch().await?;
         if newest > epoch {
             return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
@@ -42,11 +42,11 @@ impl Work<'_> {
         }
     }
 
-    pub(super) async fn forget_at_once(&mut self, old_primary: Option<&ServerAddr>) -> Result<(), Failed> {
-        let seen = self.look().await?;
+    pub(super) async fn forget_drained_source(&mut self, old_primary: Option<&ServerAddr>) -> Result<(), Failed> {
+        let seen = self.probe().await?;
         let gone = |channel: &Channel| channel.receiver == Receiver::Stopped && drained(channel, &seen).is_ok();
         let due = !seen.channels.is_empty() && seen.channels.iter().all(gone);
-        if due && old_primary != Some(self.addr) { self.say(Statement::ForgetSource).await } else { Ok(()) }
+        if due && old_primary != Some(self.addr) { self.execute(Statement::ForgetSource).await } else { Ok(()) }
     }
 
     /// Inserts the epoch row on the connection for writes. That connection is dropped if there is no response.
@@ -55,7 +55,7 @@ impl Work<'_> {
             Some(writer) => writer,
             None => self.ports.connect(self.addr, Some(epoch), self.until).await.map_err(on_writer)?,
         };
-        let answer = self.ports.say(self.server, writer.id, Statement::WriteEpoch(epoch), until);
+        let answer = self.ports.send(self.server, writer.id, Statement::WriteEpoch(epoch), until);
         self.ports.answer(answer, until).await.map_err(on_writer)?;
         self.slot.writer = Some(writer);
         Ok(())
@@ -63,12 +63,12 @@ impl Work<'_> {
 
     /// Commits an empty transaction on a separate connection, because it may hang like the clients' commits.
     pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
-        if !self.look().await?.settings.writable() {
+        if !self.probe().await?.settings.writable() {
             return Err(Failed::Precondition("it refuses writes".to_owned()));
         }
         let until = self.until.min(self.ports.now_here().plus_ms(EMPTY_COMMIT_MS));
         let session = self.ports.connect(self.addr, None, until).await.map_err(on_writer)?;
-        let answer = self.ports.say(self.server, session.id, Statement::EmptyCommit, until);
+        let answer = self.ports.send(self.server, session.id, Statement::EmptyCommit, until);
         self.ports.answer(answer, until).await.map_err(on_writer).map(drop)
     }
 }

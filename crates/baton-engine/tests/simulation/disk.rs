@@ -34,7 +34,7 @@ impl Server {
 
 impl Statement {
     /// Checks whether the statement writes replication metadata to disk, so that it blocks on a stalled disk.
-    pub fn is_kept(&self) -> bool {
+    pub fn writes_metadata(&self) -> bool {
         matches!(self, Self::StartReceiver | Self::StartApplier | Self::ForgetSource | Self::ChangeSource(..))
     }
 }

@@ -39,7 +39,7 @@ pub enum Target {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     Both,
     /// Traffic to the target is dropped.
     In,
@@ -61,11 +61,11 @@ pub enum Kind {
     /// Network partition between the target and all operators, or only the leader.
     CutFromOperators {
         target: Target,
-        way: Way,
+        way: Direction,
         leader_alone: bool,
     },
     /// Network partition between the target and the other servers.
-    CutFromServers(Target, Way),
+    CutFromServers(Target, Direction),
     /// Network partition between the target and all operators and other servers.
     Isolate(Target),
     /// Network partition that separates the primary, some replicas and some operators from the rest. The bit mask
@@ -199,7 +199,7 @@ impl State {
     }
 
     fn leader(&self) -> usize {
-        self.seats.iter().position(|seat| seat.leads).unwrap_or_default()
+        self.operators.iter().position(|operator_state| operator_state.leads).unwrap_or_default()
     }
 
     pub fn inject(&mut self, number: usize) {
@@ -207,7 +207,7 @@ impl State {
             return;
         }
         let Fault { kind, for_ms, .. } = self.faults.plan[number];
-        let everybody: Vec<_> = (0..self.seats.len()).collect();
+        let all_operators: Vec<_> = (0..self.operators.len()).collect();
         let (servers, operators) = match kind {
             Kind::Kill(target) | Kind::Freeze(target) | Kind::Lag(target, _) => (vec![self.target(target)], Vec::new()),
             Kind::Poison(target) | Kind::SetClock(target, _) | Kind::Wipe(target) | Kind::Stray(target) => {
@@ -216,14 +216,14 @@ impl State {
             Kind::CutFromOperators { target, leader_alone: true, .. } => {
                 (vec![self.target(target)], vec![self.leader()])
             }
-            Kind::CutFromOperators { target, .. } | Kind::Isolate(target) => (vec![self.target(target)], everybody),
+            Kind::CutFromOperators { target, .. } | Kind::Isolate(target) => (vec![self.target(target)], all_operators),
             Kind::CutFromServers(target, _) | Kind::Stall { target, .. } => (vec![self.target(target)], Vec::new()),
             Kind::Split(bits) => self.sides(bits),
             Kind::KillLeader | Kind::FreezeLeader | Kind::ApiOutForLeader | Kind::StopLeader => {
                 (Vec::new(), vec![self.leader()])
             }
             Kind::CutOff => ((0..self.fleet.servers.len()).collect(), vec![self.leader()]),
-            Kind::KillOperators => (Vec::new(), everybody),
+            Kind::KillOperators => (Vec::new(), all_operators),
             Kind::DeleteRecord | Kind::StopReplica => (Vec::new(), Vec::new()),
             Kind::ApiOut | Kind::ApiSlow(_) | Kind::Flaky(_) => (Vec::new(), Vec::new()),
             Kind::WatchesLate(_) | Kind::WatchesReplay | Kind::Force(_) | Kind::SwitchOver(_) => {
@@ -231,8 +231,8 @@ impl State {
             }
             Kind::ApiRefuses(_) | Kind::ApiFails(_) | Kind::WatchesLose(_) => (Vec::new(), Vec::new()),
         };
-        self.say(|| format!("FAULT {kind:?} for {for_ms} ms: servers {servers:?}, operators {operators:?}"));
-        self.note_promise(kind, &servers);
+        self.log_event(|| format!("FAULT {kind:?} for {for_ms} ms: servers {servers:?}, operators {operators:?}"));
+        self.note_readiness_claim(kind, &servers);
         let chosen = self.target(Target::Chosen);
         let important = servers.iter().any(|it| *it == chosen || *it == self.primary());
         let cause = match kind {
@@ -246,9 +246,9 @@ impl State {
             self.faults.cause_until = self.faults.cause_until.max(until);
         }
         // A stall must be reported in the status while it lasts, so the deadline for reporting starts now.
-        let untold_ms = if matches!(kind, Kind::Stall { .. }) { 0 } else { for_ms };
-        self.trouble_at = self.trouble_at.max(self.fleet.now + untold_ms);
-        self.strike(kind, &servers, &operators);
+        let unreported_ms = if matches!(kind, Kind::Stall { .. }) { 0 } else { for_ms };
+        self.trouble_at = self.trouble_at.max(self.fleet.now + unreported_ms);
+        self.apply_fault(kind, &servers, &operators);
         self.faults.begun.push((number, servers, operators));
         self.fleet.settle();
         self.fleet.after(for_ms, Event::Undo(number));
@@ -260,7 +260,7 @@ impl State {
         let with = |index: &usize| bits >> index & 1 == 1;
         let with_it = |it: &usize| *it == primary || with(it) || self.fleet.servers[*it].hidden;
         let servers = (0..self.fleet.servers.len()).filter(with_it).collect();
-        let operators = (0..self.seats.len()).filter(|it| with(&(it + 8))).collect();
+        let operators = (0..self.operators.len()).filter(|it| with(&(it + 8))).collect();
         (servers, operators)
     }
 
@@ -270,13 +270,13 @@ impl State {
         }
         let by_itself = !self.fleet.servers[server].config.skip_replica_start;
         let replicates = by_itself && self.api.unfinished().is_none();
-        self.say(|| format!("server {server} starts, replication too: {replicates}"));
+        self.log_event(|| format!("server {server} starts, replication too: {replicates}"));
         self.fleet.boot(server, replicates);
     }
 
     /// Ends all faults. Dead servers restart in random order.
     pub fn heal(&mut self) {
-        self.say(|| "HEALED".to_owned());
+        self.log_event(|| "HEALED".to_owned());
         self.healed = true;
         self.trouble_at = self.fleet.now;
         self.replay = false;
@@ -286,26 +286,26 @@ impl State {
         self.reconnect(|_| true);
         for server in 0..self.fleet.servers.len() {
             self.fleet.servers[server].lag_ms = 0;
-            self.mend(server);
+            self.repair_applier(server);
             self.fleet.heal_disk(server);
             let delay_ms = self.random.below(500);
             self.fleet.freeze(server, false);
             self.fleet.after(delay_ms, Event::Boot(server));
         }
-        for seat in &mut self.seats {
-            seat.cut_from_api = false;
-            seat.gate.thaw();
+        for operator_state in &mut self.operators {
+            operator_state.cut_from_api = false;
+            operator_state.gate.thaw();
         }
         self.fleet.settle();
     }
 
     /// Simulates a user who starts replication on replicas that booted without it. The user does nothing during a
     /// recovery.
-    pub fn tend(&mut self) {
+    pub fn intervene(&mut self) {
         if self.api.unfinished().is_some() {
             return;
         }
-        self.lead_lost_replicas();
+        self.repoint_lost_replicas();
         let primary = self.primary();
         self.restart_crashed_feed(primary);
         let life = self.fleet.servers[primary].life;
@@ -317,7 +317,7 @@ impl State {
                 found.idle = true;
             }
         }
-        for server in self.looked_after(primary) {
+        for server in self.user_managed_replicas(primary) {
             // The user leaves replicas that Baton stopped to Baton. Baton restarts the receivers that it stopped, but
             // not an applier that it found stopped.
             let found = &self.fleet.servers[server];

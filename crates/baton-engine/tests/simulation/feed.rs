@@ -9,9 +9,9 @@ use baton_core::{
 use super::{
     fleet::{Event, Fleet},
     readers::OUTSIDE,
-    server::{Channel, Commit, shown},
+    server::{Channel, Commit, observe_channel},
     sim::State,
-    statements::{Answer, following},
+    statements::{Response, following},
 };
 
 /// Name of the feed's channel.
@@ -77,20 +77,20 @@ impl Fleet {
         }
     }
 
-    pub fn change_feed(&mut self, index: usize, change: Change) -> Answer {
+    pub fn change_feed(&mut self, index: usize, change: Change) -> Response {
         let waits = self.feed_waits(index);
         let slot = &mut self.servers[index].feed;
         match (change, slot.as_mut()) {
             (Change::Create, None) => *slot = Some(Feed::default()),
             (Change::Start, Some(feed)) => (feed.running, feed.crashed) = (true, false),
-            (Change::Stop, Some(_)) if waits => return Answer::Wait,
+            (Change::Stop, Some(_)) if waits => return Response::Wait,
             (Change::Stop, Some(feed)) => (feed.running, feed.crashed) = (false, false),
-            (Change::Remove, Some(feed)) if feed.running => return Answer::Refused(3081, "the channel is running"),
+            (Change::Remove, Some(feed)) if feed.running => return Response::Refused(3081, "the channel is running"),
             (Change::Remove, Some(_)) => *slot = None,
             (Change::Create, Some(_)) => {}
-            (_, None) => return Answer::Refused(3074, "the channel does not exist"),
+            (_, None) => return Response::Refused(3074, "the channel does not exist"),
         }
-        Answer::Done
+        Response::Done
     }
 
     /// Adds the feed to a probe result as an ordinary channel. Only the scope distinguishes it from the cluster's own
@@ -105,7 +105,7 @@ impl Fleet {
             live_since: feed.running.then_some(0),
             ..following(0)
         };
-        let mut channel = shown(&state, self.now, self.heartbeat_ms);
+        let mut channel = observe_channel(&state, self.now, self.heartbeat_ms);
         (channel.name, channel.source) = (NAME.to_owned(), Some(source()));
         channel.source_uuid = (feed.running || !feed.received.is_empty()).then(|| UUID.to_owned());
         seen.channels.push(channel);
@@ -118,7 +118,7 @@ impl State {
     /// missing transactions.
     pub fn advance_feed(&mut self) {
         let Some(upstream) = &mut self.fleet.upstream else { return };
-        upstream.written += u64::from(!self.writers_rest);
+        upstream.written += u64::from(!self.clients_stopped);
         let executed = upstream.executed();
         (0..self.fleet.servers.len()).for_each(|index| self.fleet.apply_feed(index, &executed));
         let next_ms = self.random.between(20, 200);

@@ -3,14 +3,14 @@
 use baton_core::{id::ServerAddr, observation::Observation, snapshot::workload::feed};
 
 use super::{
-    actions::{Failed, Work},
+    actions::{Failed, RunningAction},
     feed::{self, Change, NAME},
     statements::Statement,
 };
 
-impl Work<'_> {
+impl RunningAction<'_> {
     pub(super) async fn start_feed(&mut self, source: &ServerAddr) -> Result<(), Failed> {
-        let seen = self.look().await?;
+        let seen = self.probe().await?;
         if !seen.settings.writable() {
             return Err(Failed::Precondition("it is read-only".to_owned()));
         }
@@ -19,19 +19,19 @@ impl Work<'_> {
             if !portable || *source != feed::source() {
                 return Err(Failed::Precondition(format!("cannot create the feed from {source}")));
             }
-            self.say(Statement::Feed(Change::Create)).await?;
+            self.execute(Statement::Feed(Change::Create)).await?;
         }
-        self.say(Statement::Feed(Change::Start)).await
+        self.execute(Statement::Feed(Change::Start)).await
     }
 
     pub(super) async fn release_feed(&mut self, source: &ServerAddr) -> Result<(), Failed> {
-        let seen = self.look().await?;
+        let seen = self.probe().await?;
         if feed(&seen, source).is_none() {
             return Ok(());
         }
-        self.say(Statement::Feed(Change::Stop)).await?;
+        self.execute(Statement::Feed(Change::Stop)).await?;
         if seen.setup.portable_channels.contains(NAME) {
-            self.say(Statement::Feed(Change::Remove)).await?;
+            self.execute(Statement::Feed(Change::Remove)).await?;
         }
         Ok(())
     }
@@ -41,10 +41,10 @@ impl Work<'_> {
         if !self.has_feed() {
             return Ok(());
         }
-        let (seen, scope) = (self.look().await?, self.ports.scope());
+        let (seen, scope) = (self.probe().await?, self.ports.scope());
         let is_feed = scope.primary.as_ref() == Some(self.addr) || scope.feeds.contains(&feed::source());
         if is_feed && seen.outside.active().next().is_some() {
-            self.say(Statement::Feed(Change::Stop)).await?;
+            self.execute(Statement::Feed(Change::Stop)).await?;
         }
         Ok(())
     }

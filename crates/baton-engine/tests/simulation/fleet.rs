@@ -55,7 +55,7 @@ pub enum Event {
 
 /// A commit that was confirmed to a client.
 #[derive(Debug, Clone, Copy)]
-pub struct Told {
+pub struct Confirmation {
     pub at: u64,
     pub server: usize,
     /// The server's value of [`Server::opened`] at that time.
@@ -87,8 +87,8 @@ pub struct Fleet {
     pub unanswered: Unanswered,
     /// Transactions that clients have read on a routed server.
     pub read: GtidSet,
-    pub told: Option<Told>,
-    pub count_told: u64,
+    pub last_confirmed: Option<Confirmation>,
+    pub confirmed_count: u64,
     /// Number of times that a server became writable as the primary.
     pub openings: u64,
     /// Description of the first invariant violation.
@@ -119,8 +119,8 @@ impl Fleet {
             acknowledged: GtidSet::default(),
             unanswered: Unanswered::default(),
             read: GtidSet::default(),
-            told: None,
-            count_told: 0,
+            last_confirmed: None,
+            confirmed_count: 0,
             openings: 0,
             broken: None,
             upstream: None,
@@ -169,7 +169,7 @@ impl Fleet {
     }
 
     /// Returns the replicas that a source counts as connected semi-sync replicas.
-    pub fn ackers(&self, source: usize) -> BTreeSet<usize> {
+    pub fn semi_sync_replicas(&self, source: usize) -> BTreeSet<usize> {
         let acks = |index: &usize| {
             let channel = self.servers[*index].channel.as_ref().filter(|it| it.life == self.servers[source].life);
             channel.is_some_and(|channel| channel.acks && channel.receiver == Receiver::Running)
@@ -183,7 +183,7 @@ impl Fleet {
         let reaches = |replica: &usize| self.live(*replica) && self.arrives(*replica, index);
         server.runs()
             && server.open()
-            && self.ackers(index).iter().filter(|it| reaches(it)).count() >= server.waits_for()
+            && self.semi_sync_replicas(index).iter().filter(|it| reaches(it)).count() >= server.waits_for()
     }
 
     /// Returns the highest epoch whose row this server has committed.
@@ -231,21 +231,23 @@ impl Fleet {
             server.executed = server.executed.union(&commit.set);
             if commit.client {
                 self.acknowledged = self.acknowledged.union(&commit.set);
-                self.count_told += 1;
-                self.note_told(index, &commit.set);
+                self.confirmed_count += 1;
+                self.record_confirmation(index, &commit.set);
             }
         }
     }
 
     /// Records a confirmed commit, and checks I3 from the clients' point of view. Once a newer primary has confirmed a
     /// commit, an older one may confirm only in-flight commits that the newer one has too.
-    fn note_told(&mut self, index: usize, set: &GtidSet) {
-        let told = Told { at: self.now, server: index, opened: self.servers[index].opened };
-        if self.semi_sync && self.told.is_some_and(|before| before.opened == told.opened && before.server != index) {
+    fn record_confirmation(&mut self, index: usize, set: &GtidSet) {
+        let confirmation = Confirmation { at: self.now, server: index, opened: self.servers[index].opened };
+        if self.semi_sync
+            && self.last_confirmed.is_some_and(|before| before.opened == confirmation.opened && before.server != index)
+        {
             self.fail(|| format!("I3: {index} acknowledges {set} and was never opened"));
         }
-        let Some(before) = self.told.filter(|before| before.opened > told.opened) else {
-            self.told = Some(told);
+        let Some(before) = self.last_confirmed.filter(|before| before.opened > confirmation.opened) else {
+            self.last_confirmed = Some(confirmation);
             return;
         };
         if self.semi_sync && !self.servers[before.server].log().contains(set) {
@@ -274,7 +276,7 @@ impl Fleet {
 
     pub fn boot(&mut self, index: usize, replicates: bool) {
         self.servers[index].boot();
-        self.let_in_by_booting(index);
+        self.note_writable_boot(index);
         self.servers[index].idle = !replicates;
         if replicates {
             self.start_receiver(index);
@@ -286,12 +288,12 @@ impl Fleet {
 
     /// Counts a server as promoted if it boots writable and has a higher epoch than the last promoted server. Baton
     /// does not have to make it writable.
-    fn let_in_by_booting(&mut self, index: usize) {
+    fn note_writable_boot(&mut self, index: usize) {
         let newest = self.newest_epoch(index);
-        let last = self.servers.iter().max_by_key(|server| server.opened).map_or(newest, |last| last.reign);
+        let last = self.servers.iter().max_by_key(|server| server.opened).map_or(newest, |last| last.writable_epoch);
         if !self.servers[index].read_only && newest > last {
             self.openings += 1;
-            (self.servers[index].opened, self.servers[index].reign) = (self.openings, newest);
+            (self.servers[index].opened, self.servers[index].writable_epoch) = (self.openings, newest);
         }
     }
 
@@ -306,7 +308,7 @@ impl Fleet {
         if !frozen {
             self.write_hung(index);
             self.spread(index);
-            self.hear(index);
+            self.schedule_delivery(index);
             self.apply_soon(index);
             let generation = self.servers[index].channel.as_ref().map_or(0, |channel| channel.generation);
             self.after(NET_TIMEOUT_MS, Event::Silence(index, generation));

@@ -6,8 +6,8 @@ use baton_core::{
 };
 
 use super::{
-    aimed::by_the_book,
-    faults::{Fault, Kind, Target, Way, When},
+    aimed::use_recommended_config,
+    faults::{Direction, Fault, Kind, Target, When},
     feed::{self, Feed},
     fleet::{Event, Fleet},
     promise::OUTAGE_MS,
@@ -40,7 +40,7 @@ pub fn draw(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &
 }
 
 fn use_mariadb(fleet: &mut Fleet) {
-    by_the_book(fleet);
+    use_recommended_config(fleet);
     for server in &mut fleet.servers {
         (server.mariadb, server.config.names_replicas) = (true, false);
     }
@@ -52,7 +52,7 @@ fn relay_log_loss(random: &mut Random, replicas: usize) -> Vec<Fault> {
     let (start, only) = (WARM_MS + random.below(1000), random.index(replicas));
     let crash = start + random.between(300, 1500);
     let fault = |at, kind, for_ms| Fault { when: When::At(at), kind, for_ms };
-    let cut = |other| fault(start, Kind::CutFromServers(Target::Replica(other), Way::Both), crash - start + 200);
+    let cut = |other| fault(start, Kind::CutFromServers(Target::Replica(other), Direction::Both), crash - start + 200);
     let mut plan: Vec<_> = (0..replicas).filter(|other| *other != only).map(cut).collect();
     plan.extend([
         fault(start, Kind::Lag(Target::Replica(only), 5000), crash - start),

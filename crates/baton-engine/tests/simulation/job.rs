@@ -18,18 +18,18 @@ use super::{
     api::{Api, is_job},
     operator::{Gate, Process, spawn},
     ports::Ports,
-    probes::{self, Pace},
+    probes::{self, ProbeSchedule},
     sim::{Sim, pause},
 };
 
 /// Capacity of the queue of probe results for the executor.
-const LOOKS: usize = 1024;
+const PROBE_QUEUE: usize = 1024;
 /// Polling interval for a record that has not been handed to the Job yet, in milliseconds.
 const ASK_MS: u64 = 100;
 
 /// The fault that a Job suffers, if any. Times are in milliseconds.
 #[derive(Debug, Clone, Copy)]
-enum Fate {
+enum JobFault {
     Lives,
     NeverStarts,
     Dies(u64),
@@ -38,33 +38,33 @@ enum Fate {
 
 /// Runs the Job for `record` from its creation to its end.
 pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
-    let (process, fate, delay_ms) = sim.with(|state| {
+    let (process, fault, delay_ms) = sim.with(|state| {
         let random = &mut state.random;
         let (rate, offset_ms) = (random.between(950, 1050), random.below(1_000_000));
         let after_ms = random.between(1, 500);
-        let fate = match random.below(10) {
-            0 => Fate::NeverStarts,
-            1..4 => Fate::Dies(after_ms),
-            4..7 => Fate::Freezes(after_ms, random.between(100, 12_000)),
-            _ => Fate::Lives,
+        let fault = match random.below(10) {
+            0 => JobFault::NeverStarts,
+            1..4 => JobFault::Dies(after_ms),
+            4..7 => JobFault::Freezes(after_ms, random.between(100, 12_000)),
+            _ => JobFault::Lives,
         };
         let delay_ms = random.pick(&[20, 300, 1000, 3000]) + random.below(500);
-        let (operator, identity) = (state.seats.len() - 1, format!("job-{record}"));
-        state.say(|| format!("{identity} is created: {fate:?}"));
+        let (operator, identity) = (state.operators.len() - 1, format!("job-{record}"));
+        state.log_event(|| format!("{identity} is created: {fault:?}"));
         let leader_until = Mutex::new(None);
         let process = Process { operator, identity, rate, offset_ms, leader_until, goes: Notify::new() };
-        (Arc::new(process), fate, delay_ms)
+        (Arc::new(process), fault, delay_ms)
     });
-    if matches!(fate, Fate::NeverStarts) {
+    if matches!(fault, JobFault::NeverStarts) {
         return;
     }
     pause(delay_ms).await;
     let gate = Arc::new(Gate::default());
     let ports = Arc::new(Ports::new(Arc::clone(&sim), Arc::clone(&process)));
-    let (looks, seen) = mpsc::channel(LOOKS);
+    let (looks, seen) = mpsc::channel(PROBE_QUEUE);
     let (watching_sender, watching) = watch::channel(Watching::default());
     sim.with(|state| {
-        state.wishes().write(&mut policy);
+        state.spec_changes().write(&mut policy);
         policy.rebuilding = state.api.quarantine.unusable(state.api.primary.as_ref());
     });
     let mut carrier = Carrier::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
@@ -72,7 +72,7 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     let mut tasks = Vec::new();
     let mut paces = Vec::new();
     for server in &sim.with(|state| state.probed(&policy)) {
-        let (pace, receiver) = watch::channel(Pace::of(server, &Watching::default()));
+        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &Watching::default()));
         let probe = probes::watch(Arc::clone(&sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
         tasks.push(spawn(&sim, &gate, probe));
         paces.push((server.clone(), pace));
@@ -80,13 +80,13 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     tasks.push(spawn(&sim, &gate, probes::set_pace(watching, paces)));
     let (ended, ends) = watch::channel(false);
     tasks.push(spawn(&sim, &gate, work(Arc::clone(&ports), carrier, record, ended)));
-    live(&process, &gate, fate, ends).await;
+    await_exit(&process, &gate, fault, ends).await;
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
-    sim.with(|state| state.say(|| format!("{} ends", process.identity)));
+    sim.with(|state| state.log_event(|| format!("{} ends", process.identity)));
 }
 
 /// Waits until the Job ends. Its fault, if any, is injected some time after it takes the executor lease.
-async fn live(process: &Process, gate: &Gate, fate: Fate, mut ends: watch::Receiver<bool>) {
+async fn await_exit(process: &Process, gate: &Gate, fault: JobFault, mut ends: watch::Receiver<bool>) {
     let claimed = async {
         while process.leader_until.lock().unwrap().is_none() {
             pause(2).await;
@@ -97,9 +97,9 @@ async fn live(process: &Process, gate: &Gate, fate: Fate, mut ends: watch::Recei
         _ = ends.changed() => return,
         () = claimed => {}
     }
-    match fate {
-        Fate::Dies(after_ms) => drop(timeout(Duration::from_millis(after_ms), ends.changed()).await),
-        Fate::Freezes(after_ms, for_ms) => {
+    match fault {
+        JobFault::Dies(after_ms) => drop(timeout(Duration::from_millis(after_ms), ends.changed()).await),
+        JobFault::Freezes(after_ms, for_ms) => {
             if timeout(Duration::from_millis(after_ms), ends.changed()).await.is_err() {
                 gate.freeze();
                 pause(for_ms).await;
@@ -107,7 +107,7 @@ async fn live(process: &Process, gate: &Gate, fate: Fate, mut ends: watch::Recei
                 drop(ends.changed().await);
             }
         }
-        Fate::Lives | Fate::NeverStarts => drop(ends.changed().await),
+        JobFault::Lives | JobFault::NeverStarts => drop(ends.changed().await),
     }
 }
 
@@ -117,11 +117,13 @@ async fn work(ports: Arc<Ports>, mut carrier: Carrier<Ports>, record: String, en
     if let Some((recovery, right)) = claimed {
         let carried = tokio::select! {
             biased;
-            () = keep(&ports, &record, right) => None,
+            () = renew_lease(&ports, &record, right) => None,
             carried = carrier.carry(recovery) => carried.ok(),
         };
         let phase = carried.map(|record| record.phase);
-        ports.sim.with(|state| state.say(|| format!("{} has carried {record}: {phase:?}", ports.process.identity)));
+        ports
+            .sim
+            .with(|state| state.log_event(|| format!("{} has carried {record}: {phase:?}", ports.process.identity)));
     }
     ended.send_replace(true);
 }
@@ -150,7 +152,7 @@ async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
 }
 
 /// Renews the executor lease until it is lost or expires.
-async fn keep(ports: &Ports, record: &str, mut right: Right) {
+async fn renew_lease(ports: &Ports, record: &str, mut right: Right) {
     let identity = &ports.process.identity;
     loop {
         ports.sleep_ms(Timing::FAST.retry_ms()).await;

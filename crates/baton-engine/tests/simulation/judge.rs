@@ -12,11 +12,11 @@ use baton_engine::ports::JournalError;
 
 use super::{
     api::is_job,
-    check::shown,
+    check::leader_view,
     fleet::Fleet,
     server::{Power, index_of, uuid},
     sim::State,
-    statements::{Answer, Statement},
+    statements::{Response, Statement},
 };
 
 /// Time for which a replica must have received the primary's traffic to prove that the primary is alive, in
@@ -41,7 +41,7 @@ impl State {
     /// Checks whether a server belongs to a majority of servers that became unreachable for an operator at the same
     /// time.
     pub fn is_isolated(&self, operator: usize, server: &ServerAddr) -> bool {
-        self.seats[operator].isolated.contains(&index_of(server))
+        self.operators[operator].isolated.contains(&index_of(server))
     }
 
     /// Checks that a recovery that has just begun is justified (I7) and has evidence (I11). Another executor may begin
@@ -50,7 +50,7 @@ impl State {
     /// `isolated` is whether the operator was cut off from most servers when it decided, which may be seconds ago.
     pub fn began(&mut self, operator: usize, isolated: bool, recovery: &Recovery, result: &Result<(), JournalError>) {
         let (record, executor) = (recovery.record.clone(), recovery.executor.clone());
-        self.say(|| format!("{executor} begins {record} for {}: {result:?}", recovery.old_primary));
+        self.log_event(|| format!("{executor} begins {record} for {}: {result:?}", recovery.old_primary));
         if result.is_err() || recovery.part == Part::IntermediatePrimary {
             return;
         }
@@ -95,14 +95,15 @@ impl State {
     /// Returns a replica that this operator can reach and that has received the primary's traffic for at least
     /// `WITNESS_MS`.
     fn witness(&self, operator: usize, primary: usize) -> Option<usize> {
-        let seat = &self.seats[operator];
-        let hears = |replica: &usize| {
+        let operator_state = &self.operators[operator];
+        let receives = |replica: &usize| {
             let channel = self.fleet.servers[*replica].channel.as_ref();
             let since = channel.and_then(|channel| channel.live_since);
-            let asked = !seat.deaf.contains(replica) && !seat.unheard.contains(replica);
+            let asked = !operator_state.responses_dropped.contains(replica)
+                && !operator_state.requests_dropped.contains(replica);
             asked && self.fleet.live(*replica) && since.is_some_and(|since| since + WITNESS_MS <= self.fleet.now)
         };
-        self.fleet.replicas_of(primary).into_iter().filter(|it| !self.fleet.servers[*it].hidden).find(hears)
+        self.fleet.replicas_of(primary).into_iter().filter(|it| !self.fleet.servers[*it].hidden).find(receives)
     }
 
     /// Checks whether the cooldown forbids this failover. It does after a recent failover, unless the primary's process
@@ -127,37 +128,37 @@ impl State {
     }
 
     /// Checks the invariants for a statement that a server has started to execute. `answer` is its first response.
-    pub fn judge(&mut self, operator: usize, server: usize, statement: &Statement, answer: &Answer) {
+    pub fn check_statement(&mut self, operator: usize, server: usize, statement: &Statement, answer: &Response) {
         match (statement, answer) {
-            (Statement::SemiSyncReplica(true), Answer::Done) => self.acknowledges_unwritten(server),
-            (Statement::StartReceiver, Answer::Done) => self.judge_start(server),
-            (Statement::WriteEpoch(epoch), Answer::Wait | Answer::Done) if *epoch > self.api.epoch => {
+            (Statement::SemiSyncReplica(true), Response::Done) => self.check_replica_is_persisted(server),
+            (Statement::StartReceiver, Response::Done) => self.check_receiver_start(server),
+            (Statement::WriteEpoch(epoch), Response::Wait | Response::Done) if *epoch > self.api.epoch => {
                 self.fleet.fail(|| format!("I8: epoch {epoch} is written on {server} and was not won"));
             }
-            (Statement::Unfence, Answer::Done) => {
-                self.opened_beside(server);
-                self.opened_late(operator, server);
+            (Statement::Unfence, Response::Done) => {
+                self.check_old_primary_is_fenced(server);
+                self.check_promoter_is_current(operator, server);
             }
             _ => {}
         }
     }
 
-    pub fn keeps_semi_sync(&self) -> bool {
+    pub fn manages_semi_sync(&self) -> bool {
         self.jobs.as_ref().is_some_and(|policy| policy.semi_sync.is_some())
     }
 
     /// Checks that a replica is persisted as a semi-sync replica before semi-sync is enabled on it. This applies if
     /// Baton manages semi-sync and no recovery is running.
-    fn acknowledges_unwritten(&mut self, server: usize) {
+    fn check_replica_is_persisted(&mut self, server: usize) {
         let mut ackers = self.api.members.iter().flat_map(|members| &members.ackers);
         let written = ackers.any(|acker| index_of(acker) == server);
-        if self.keeps_semi_sync() && !written && self.under_way().is_none() {
+        if self.manages_semi_sync() && !written && self.under_way().is_none() {
             self.fleet.fail(|| format!("semi-sync: {server} is made to acknowledge, and is not written down"));
         }
     }
 
     /// Checks that a forced failover without semi-sync does not leave a reachable old primary writable (I3).
-    fn opened_beside(&mut self, server: usize) {
+    fn check_old_primary_is_fenced(&mut self, server: usize) {
         let forced = self.api.unfinished().filter(|record| record.cause.is_forced());
         let Some(old) = forced.map(|record| index_of(&record.old_primary)).filter(|old| *old != server) else { return };
         let found = &self.fleet.servers[old];
@@ -168,19 +169,21 @@ impl State {
     }
 
     /// Checks that a process does not make a server writable after another one has become the leader or executor (I3).
-    fn opened_late(&mut self, operator: usize, server: usize) {
+    fn check_promoter_is_current(&mut self, operator: usize, server: usize) {
         let executor = self.under_way().map(|record| record.executor.clone()).unwrap_or_default();
-        let of_job = self.jobs.is_some() && operator + 1 == self.seats.len();
+        let of_job = self.jobs.is_some() && operator + 1 == self.operators.len();
         let late = self.fleet.servers[server].open() && !self.fleet.servers[server].clock_was_set;
         if late && of_job != is_job(&executor) {
-            let told = format!("I3: clients are let into {server} by {operator} while {executor:?} executes");
-            self.fleet.fail(|| told);
+            let message = format!("I3: clients are let into {server} by {operator} while {executor:?} executes");
+            self.fleet.fail(|| message);
         }
         if of_job {
             return;
         }
-        let leads = |seat: &super::sim::Seat| seat.process.as_ref().is_some_and(|it| it.leads(self.fleet.now));
-        let other = (0..self.seats.len()).find(|it| *it != operator && leads(&self.seats[*it]));
+        let leads = |operator_state: &super::sim::OperatorState| {
+            operator_state.process.as_ref().is_some_and(|it| it.leads(self.fleet.now))
+        };
+        let other = (0..self.operators.len()).find(|it| *it != operator && leads(&self.operators[*it]));
         let found = &self.fleet.servers[server];
         // Setting a server's clock back extends the promotion lock, which is a known limit.
         if let Some(other) = other.filter(|_| found.open() && !found.clock_was_set) {
@@ -190,25 +193,30 @@ impl State {
 
     /// Checks that the status reports in time why clients cannot write (I6). This applies only if a leader has had time
     /// to notice.
-    pub fn says_so(&mut self) {
-        let told_at = self.fleet.told.map_or(0, |told| told.at);
-        let quiet_since = told_at.max(self.trouble_at);
-        let well_since = self.well_since.take();
-        let calm = !self.writers_rest && self.fleet.now > quiet_since + SHOWN_MS;
-        if !calm || self.seats.iter().any(|seat| seat.leads && seat.led_since + SHOWN_MS > self.fleet.now) {
+    pub fn check_outage_is_reported(&mut self) {
+        let confirmed_at = self.fleet.last_confirmed.map_or(0, |confirmed| confirmed.at);
+        let quiet_since = confirmed_at.max(self.trouble_at);
+        let healthy_since = self.healthy_since.take();
+        let quiet = !self.clients_stopped && self.fleet.now > quiet_since + SHOWN_MS;
+        if !quiet
+            || self
+                .operators
+                .iter()
+                .any(|operator_state| operator_state.leads && operator_state.led_since + SHOWN_MS > self.fleet.now)
+        {
             return;
         }
-        let Some(view) = shown(self) else { return };
-        let well = view.writable.value == Some(true) && view.analyses.is_empty();
+        let Some(view) = leader_view(self) else { return };
+        let healthy = view.writable.value == Some(true) && view.analyses.is_empty();
         // The status may have only just become healthy, so measure how long it stays so.
-        self.well_since = well.then(|| well_since.unwrap_or(self.fleet.now));
-        if self.well_since.is_some_and(|since| self.fleet.now > since + SHOWN_MS) {
+        self.healthy_since = healthy.then(|| healthy_since.unwrap_or(self.fleet.now));
+        if self.healthy_since.is_some_and(|since| self.fleet.now > since + SHOWN_MS) {
             self.fleet.fail(|| "I6: nobody can write for 5 s, and all is well as far as people are told".to_owned());
         }
     }
 
     /// Checks that nothing is written to the API server between the leader's startup and the first fault (I12).
-    pub fn idle_is_silent(&mut self) {
+    pub fn check_idle_writes(&mut self) {
         if self.trouble_at > 0 {
             return;
         }
@@ -216,12 +224,15 @@ impl State {
         if before.is_some_and(|before| writes > before) {
             self.fleet.fail(|| "I12: something is written, and nothing has happened".to_owned());
         }
-        let settled = self.seats.iter().any(|seat| seat.leads && seat.led_since + SETTLES_MS < now);
+        let settled = self
+            .operators
+            .iter()
+            .any(|operator_state| operator_state.leads && operator_state.led_since + SETTLES_MS < now);
         self.idle_writes = before.or_else(|| settled.then_some(writes));
     }
 
     /// Checks that every condition, analysis and quarantine in the status has an explanation (I11).
-    pub fn explains_itself(&mut self, view: &ClusterView) {
+    pub fn check_explanations(&mut self, view: &ClusterView) {
         self.check_members(view);
         let answers = [&view.writable, &view.replicating, &view.durable, &view.ready, &view.paused];
         let silent = answers.iter().any(|answer| answer.reason.is_empty() || answer.message.is_empty())
@@ -233,9 +244,13 @@ impl State {
     }
 
     /// Checks that no two processes consider themselves the leader at the same time.
-    pub fn one_leads(&mut self) {
+    pub fn check_single_leader(&mut self) {
         let now = self.fleet.now;
-        let sure = self.seats.iter().filter_map(|seat| seat.process.as_ref()).filter(|process| process.leads(now));
+        let sure = self
+            .operators
+            .iter()
+            .filter_map(|operator_state| operator_state.process.as_ref())
+            .filter(|process| process.leads(now));
         let sure: Vec<_> = sure.map(|process| process.identity.clone()).collect();
         if sure.len() > 1 {
             self.fleet.fail(|| format!("leadership: {sure:?} are sure to lead at the same time"));
@@ -244,15 +259,15 @@ impl State {
 }
 
 impl Fleet {
-    /// Checks the invariants when a server is made writable under a promotion lock for the epoch `reign`.
-    pub fn judge_opening(&mut self, index: usize, reign: Epoch) {
+    /// Checks the invariants when a server is made writable under a promotion lock for the epoch `writable_epoch`.
+    pub fn check_promotion(&mut self, index: usize, writable_epoch: Epoch) {
         self.check_rows(index);
         if self.servers[index].has_partial_clone() {
             self.fail(|| format!("rebuild: server {index} has an incomplete clone and is made writable"));
         }
         let newest = self.newest_epoch(index);
-        if newest != reign {
-            self.fail(|| format!("I8: {index} is opened for epoch {reign} and shows {newest}"));
+        if newest != writable_epoch {
+            self.fail(|| format!("I8: {index} is opened for epoch {writable_epoch} and shows {newest}"));
         }
         let written = |server: &super::server::Server| !server.executed.is_empty();
         let epochs = self.epochs.iter().fold(GtidSet::default(), |set, (row, _)| set.union(row));
@@ -268,7 +283,7 @@ impl Fleet {
 
     /// Checks that a server with errant transactions is not made a replica (I5). An existing replica may follow its
     /// source to a new address.
-    pub fn judge_source(&mut self, index: usize, source: usize) {
+    pub fn check_new_source(&mut self, index: usize, source: usize) {
         let life = self.servers[source].life;
         if self.servers[index].channel.as_ref().is_some_and(|it| it.source == source && it.life != life) {
             return;

@@ -27,11 +27,11 @@ use world::{
     coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT},
     run::{self, run},
     scenario::{
-        AIMED_FROM, CHANGED_FROM, ERRORS_FROM, FOUND_FROM, INSTALLATIONS_FROM, JOBS_FROM, KEPT_FROM, MORE_FROM,
-        REBUILDS_FROM, RULED_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
+        AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, REBUILDS_FROM,
+        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
     },
     sim::State,
-    statements::{Answer, Statement},
+    statements::{Response, Statement},
     sweep,
 };
 
@@ -43,7 +43,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 60;
 
 /// Runs a failing seed again, and returns its log and its failure.
-fn told(seed: u64) -> String {
+fn failure_report(seed: u64) -> String {
     let again = run(seed, true);
     let failure =
         again.failure.unwrap_or_else(|| "it passes when it is run again: the run is not deterministic".into());
@@ -59,7 +59,7 @@ fn seeds_that_once_failed_pass() {
     let kept = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     for line in kept {
         let seed = line.split_whitespace().next().unwrap().parse().unwrap();
-        assert!(run(seed, false).failure.is_none(), "{}", told(seed));
+        assert!(run(seed, false).failure.is_none(), "{}", failure_report(seed));
     }
 }
 
@@ -72,9 +72,9 @@ fn some_seeds_pass() {
         AIMED_FROM,
         AIMED_FROM + LATER_FROM,
         JOBS_FROM,
-        KEPT_FROM,
+        SEMI_SYNC_FROM,
         ERRORS_FROM,
-        FOUND_FROM,
+        DISCOVERY_FROM,
         SWITCHED_FROM,
         ZONED_FROM,
         RULED_FROM,
@@ -84,21 +84,21 @@ fn some_seeds_pass() {
         REBUILDS_FROM,
     ];
     for first in kinds {
-        let swept = sweep::sweep(first..=first + SEEDS / 2, 2);
-        unanswered += swept.unanswered.0 + swept.unanswered.1;
-        stalled += swept.stalled;
-        let failed = swept.failures.first().map(|(seed, _)| told(*seed));
+        let summary = sweep::sweep(first..=first + SEEDS / 2, 2);
+        unanswered += summary.unanswered.0 + summary.unanswered.1;
+        stalled += summary.stalled;
+        let failed = summary.failures.first().map(|(seed, _)| failure_report(*seed));
         assert!(failed.is_none(), "{}", failed.unwrap_or_default());
-        for (situation, seeds) in &swept.situations {
+        for (situation, seeds) in &summary.situations {
             let range =
                 if [REBUILT, CLONE_INTERRUPTED].contains(situation) { REBUILDS_FROM } else { INSTALLATIONS_FROM };
-            assert!(first != range || *seeds > 0, "no seed in which {situation}: {swept}");
+            assert!(first != range || *seeds > 0, "no seed in which {situation}: {summary}");
         }
         if first != INSTALLATIONS_FROM {
-            promises += swept.situations[PROMISE_KEPT];
+            promises += summary.situations[PROMISE_KEPT];
         }
-        let made = swept.failovers + swept.handed_over;
-        assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {swept}");
+        let made = summary.failovers + summary.handed_over;
+        assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {summary}");
     }
     assert!(unanswered > 0, "no client was left without an answer");
     assert!(promises > 0, "I13 was checked only with the set-ups of real installations");
@@ -132,7 +132,7 @@ fn checker_detects_a_write_whose_outcome_changes() {
         for set in [first.clone(), first, second] {
             assert_eq!(state.fleet.broken, None);
             state.fleet.servers[0].executed = set;
-            state.look_for_unanswered();
+            state.check_unanswered_writes();
         }
         assert!(state.fleet.broken.is_some_and(|broken| broken.starts_with("I2")));
     }
@@ -151,16 +151,16 @@ fn commit_on_a_stalled_disk_is_reported_and_fenced() {
     let (early, late) = (shown(fleet.now), shown(fleet.now + 1000));
     assert_eq!((early.waiting, late.waiting), (0, 1));
     assert!(late.binlog_writes.is_some() && late == shown(fleet.now + 5000));
-    let Answer::Session(session) = fleet.execute(0, 0, &Statement::Connect(None), 0) else { panic!("no session") };
+    let Response::Session(session) = fleet.execute(0, 0, &Statement::Connect(None), 0) else { panic!("no session") };
     for statement in [Statement::Offline(true), Statement::SemiSyncSource(false, 0)] {
-        assert!(matches!(fleet.execute(0, session, &statement, 0), Answer::Done));
+        assert!(matches!(fleet.execute(0, session, &statement, 0), Response::Done));
     }
-    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Answer::Wait));
-    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 400), Answer::Done));
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Response::Wait));
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 400), Response::Done));
     assert!(!fleet.servers[0].open() && !fleet.servers[0].read_only && fleet.servers[0].executed.is_empty());
     fleet.heal_disk(0);
     assert!(fleet.servers[0].executed.count() == 1 && fleet.acknowledged.is_empty());
-    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Answer::Done));
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Response::Done));
     assert!(fleet.servers[0].read_only);
 }
 
@@ -212,7 +212,7 @@ fn many() {
     let (first, count) = (number("BATON_FIRST_SEED").unwrap_or(1), number("BATON_SEEDS").unwrap_or(1000));
     let jobs = number("BATON_JOBS").and_then(|jobs| usize::try_from(jobs).ok());
     let threads = jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, usize::from));
-    let swept = sweep::sweep(first..=first + count - 1, threads);
-    println!("{swept}");
-    assert!(swept.failures.is_empty(), "{}", told(swept.failures[0].0));
+    let summary = sweep::sweep(first..=first + count - 1, threads);
+    println!("{summary}");
+    assert!(summary.failures.is_empty(), "{}", failure_report(summary.failures[0].0));
 }

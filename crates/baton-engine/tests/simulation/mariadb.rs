@@ -10,7 +10,7 @@ use baton_core::{
 };
 
 use super::{
-    actions::{Failed, Work},
+    actions::{Failed, RunningAction},
     filters::intersection,
     fleet::Fleet,
     server::{Server, uuid},
@@ -65,7 +65,7 @@ impl Fleet {
     }
 }
 
-impl Work<'_> {
+impl RunningAction<'_> {
     /// Applies the precautions of `crates/baton-mysql/src/execute/threads.rs`, which keep an action from discarding
     /// relay logs.
     pub(super) async fn keep_relay_logs(&mut self, action: &Action) -> Result<(), Failed> {
@@ -75,14 +75,14 @@ impl Work<'_> {
         if !(starts || stops) || !self.ports.sim.with(|state| state.fleet.servers[self.server].mariadb) {
             return Ok(());
         }
-        let seen = self.look().await?;
+        let seen = self.probe().await?;
         let Some(channel) = seen.channels.first() else { return Ok(()) };
         let (receives, failed) = (channel.receiver != Receiver::Stopped, channel.applier_error.is_some());
         if starts && (!receives || restarts && failed) && !channel.applier_running && !channel.drained(&seen.executed) {
             return Err(Failed::Precondition("starting a thread would discard what is not applied".to_owned()));
         }
         if stops && receives && !channel.applier_running && !failed {
-            self.say(Statement::StartApplier).await?;
+            self.execute(Statement::StartApplier).await?;
         }
         Ok(())
     }

@@ -31,18 +31,18 @@ use tokio::{
 };
 
 use super::{
-    changed::Wishes,
+    changed::SpecChanges,
     ports::Ports,
-    probes::{self, Pace},
+    probes::{self, ProbeSchedule},
     quarantine::Quarantine,
     rebuild_port::{Watched, forward_view, report_quarantined},
     sim::{Sim, State, pause},
 };
 
 /// Longest wait for a graceful shutdown, in milliseconds.
-const GOES_MS: u64 = 3000;
+const SHUTDOWN_MS: u64 = 3000;
 /// Capacity of the queue of probe results for the cluster task.
-const LOOKS: usize = 1024;
+const PROBE_QUEUE: usize = 1024;
 /// Interval at which the leader updates the status and the routing, in milliseconds.
 const ROUND_MS: u64 = 500;
 /// Interval at which the simulated watches poll the API server, in milliseconds.
@@ -133,15 +133,16 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
         let gate = Arc::new(Gate::default());
         let process = sim.with(|state| {
             let offset_ms = state.random.below(1_000_000);
-            let seat = &mut state.seats[operator];
-            (seat.gate, seat.starts, seat.leads) = (Arc::clone(&gate), seat.starts + 1, false);
+            let operator_state = &mut state.operators[operator];
+            (operator_state.gate, operator_state.starts, operator_state.leads) =
+                (Arc::clone(&gate), operator_state.starts + 1, false);
 
-            let identity = format!("operator-{operator}-{}", seat.starts);
-            state.say(|| format!("{identity} starts"));
+            let identity = format!("operator-{operator}-{}", operator_state.starts);
+            state.log_event(|| format!("{identity} starts"));
             let process =
                 Process { operator, identity, rate, offset_ms, leader_until: Mutex::new(None), goes: Notify::new() };
             let process = Arc::new(process);
-            state.seats[operator].process = Some(Arc::clone(&process));
+            state.operators[operator].process = Some(Arc::clone(&process));
             process
         });
         let (mut lost, tasks) = start(&sim, Arc::clone(&process), &gate, &policy);
@@ -152,15 +153,15 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
             () = gate.stopped.notified() => {
                 tasks.iter().for_each(JoinHandle::abort);
                 process.goes.notify_one();
-                drop(timeout(Duration::from_millis(GOES_MS), &mut lost).await);
+                drop(timeout(Duration::from_millis(SHUTDOWN_MS), &mut lost).await);
             }
             _ = &mut lost => {}
         }
         lost.abort();
         tasks.iter().for_each(JoinHandle::abort);
         let pause_ms = sim.with(|state| {
-            state.seats[operator].leads = false;
-            state.say(|| format!("operator {operator} ends"));
+            state.operators[operator].leads = false;
+            state.log_event(|| format!("operator {operator} ends"));
             state.random.between(200, 2000)
         });
         pause(pause_ms).await;
@@ -174,7 +175,7 @@ type Started = (JoinHandle<()>, Vec<JoinHandle<()>>);
 fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Policy) -> Started {
     let (desired, quarantine, history, probed) = sim.with(|state| {
         let mut policy = policy.clone();
-        state.wishes().write(&mut policy);
+        state.spec_changes().write(&mut policy);
         let api = &state.api;
         let (semi_sync, known) = (api.members.clone(), api.remembered());
         let probed = state.probed(&policy);
@@ -190,7 +191,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     let (desired_receiver, watched) =
         (desired.engine.subscribe(), desired.rebuild.as_ref().map(watch::Sender::subscribe));
     let (history, history_receiver) = watch::channel(history);
-    let (looks, looks_receiver) = mpsc::channel(LOOKS);
+    let (looks, looks_receiver) = mpsc::channel(PROBE_QUEUE);
     let (view_sender, mut view) = watch::channel(None);
     let (watching_sender, watching) = watch::channel(Watching::default());
     let ports = Arc::new(Ports::new(Arc::clone(sim), Arc::clone(&process)));
@@ -220,7 +221,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     ]);
     let mut paces = Vec::new();
     for server in &probed {
-        let (pace, receiver) = watch::channel(Pace::of(server, &Watching::default()));
+        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &Watching::default()));
         let probe = probes::watch(Arc::clone(sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
         tasks.push(spawn(sim, gate, probe));
         paces.push((server.clone(), pace));
@@ -247,9 +248,9 @@ async fn lead(sim: Arc<Sim>, process: Arc<Process>) {
     loop {
         let effect = election.step(process.clock(sim.now()), input);
         let led = std::mem::replace(&mut *process.leader_until.lock().unwrap(), election.leader_until());
-        sim.with(State::one_leads);
+        sim.with(State::check_single_leader);
         if led.is_some() != election.leader_until().is_some() {
-            sim.with(|state| state.say(|| format!("{} leads: {}", process.identity, led.is_none())));
+            sim.with(|state| state.log_event(|| format!("{} leads: {}", process.identity, led.is_none())));
         }
         let call = match effect {
             Effect::Sleep { ms } => {
@@ -301,15 +302,15 @@ impl ClusterWatch {
 /// the next event contains its changes.
 async fn feed(sim: Arc<Sim>, operator: usize, desired: ClusterWatch, history: watch::Sender<History>) {
     let (mut seen, mut round, mut shown) = (0, 0_u64, Vec::new());
-    let mut wanted = Wishes::default();
+    let mut wanted = SpecChanges::default();
     loop {
         round += 1;
         let read = sim.with(|state| {
             let late_ms = state.watch_late_ms;
             let delay_ms = state.random.between(1, 20) + state.random.below(late_ms + 1);
-            let reachable = !state.api_out && !state.seats[operator].cut_from_api;
-            let (api, wishes) = (&state.api, state.wishes());
-            let due = reachable && (api.writes != seen || wishes != wanted || round.is_multiple_of(AGE_ROUNDS));
+            let reachable = !state.api_out && !state.operators[operator].cut_from_api;
+            let (api, spec_changes) = (&state.api, state.spec_changes());
+            let due = reachable && (api.writes != seen || spec_changes != wanted || round.is_multiple_of(AGE_ROUNDS));
             due.then(|| {
                 (
                     api.writes,
@@ -319,17 +320,18 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: ClusterWatch, history: wa
                     (api.remembered(), api.workload.clone(), api.quarantine.clone()),
                     api.history(state.fleet.now),
                     delay_ms,
-                    wishes,
+                    spec_changes,
                 )
             })
         });
-        let Some((writes, primary, epoch, members, (known, workload, quarantine), records, delay_ms, wishes)) = read
+        let Some((writes, primary, epoch, members, (known, workload, quarantine), records, delay_ms, spec_changes)) =
+            read
         else {
             pause(FEED_MS).await;
             continue;
         };
         pause(delay_ms).await;
-        (seen, wanted) = (writes, wishes);
+        (seen, wanted) = (writes, spec_changes);
         let again = sim.with(|state| state.replay.then(|| state.random.index(shown.len())));
         if let Some((primary, epoch, members, quarantine, records)) =
             again.and_then(|number| shown.get(number).cloned())
@@ -340,7 +342,7 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: ClusterWatch, history: wa
             history.send_replace(records);
             pause(delay_ms).await;
         }
-        let lost = || sim.with(|state| state.strikes(state.watch_loses));
+        let lost = || sim.with(|state| state.happens(state.watch_loses));
         let (cluster_lost, records_lost) = (lost(), lost());
         shown.push((primary.clone(), epoch, members.clone(), quarantine.clone(), records.clone()));
         if !cluster_lost {
@@ -364,13 +366,13 @@ async fn report(ports: Arc<Ports>, mut view: watch::Receiver<Option<ClusterView>
         let shown = view.borrow_and_update().clone();
         let leads = process.leads(sim.now());
         sim.with(|state| {
-            let seat = &mut state.seats[process.operator];
-            seat.led_since = if seat.leads { seat.led_since } else { state.fleet.now };
-            seat.leads = leads;
+            let operator_state = &mut state.operators[process.operator];
+            operator_state.led_since = if operator_state.leads { operator_state.led_since } else { state.fleet.now };
+            operator_state.leads = leads;
             if let Some(shown) = &shown {
-                state.explains_itself(shown);
+                state.check_explanations(shown);
             }
-            state.seats[process.operator].view.clone_from(&shown);
+            state.operators[process.operator].view.clone_from(&shown);
         });
         round += 1;
         if let Some(shown) = shown.filter(|_| leads) {

@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{
     actions::Slot,
-    api::{Api, Ground, Stored, is_job},
+    api::{Api, Stored, WriteMode, is_job},
     job,
     operator::Process,
     sim::{Sim, pause},
@@ -94,16 +94,18 @@ impl Ports {
         }
     }
 
-    async fn write(&self, recovery: &Recovery, ground: Ground) -> Result<(), JournalError> {
+    async fn write(&self, recovery: &Recovery, mode: WriteMode) -> Result<(), JournalError> {
         let (name, wanted, same) = (recovery.record.clone(), recovery.clone(), recovery.clone());
         let read = name.clone();
-        let write = move |api: &mut Api, _| api.write(&name, &wanted, &ground);
+        let write = move |api: &mut Api, _| api.write(&name, &wanted, &mode);
         let written = self
             .swap("the record's status", write, move |api| api.read(&read).is_some_and(|found| found == same))
             .await;
         self.sim.with(|state| {
             let Recovery { record, phase, new_primary, message, executor, .. } = recovery;
-            state.say(|| format!("{executor} writes {record}: {phase:?}, {new_primary:?}, {message:?}: {written:?}"));
+            state.log_event(|| {
+                format!("{executor} writes {record}: {phase:?}, {new_primary:?}, {message:?}: {written:?}")
+            });
         });
         written
     }
@@ -203,11 +205,11 @@ impl Jobs for Ports {
     async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let (name, wanted, read) = (recovery.record.clone(), recovery.clone(), recovery.record.clone());
         let leave = move |api: &mut Api, _| {
-            if api.is_left(&name) { Ok(()) } else { api.write(&name, &wanted, &Ground::Leave) }
+            if api.is_left(&name) { Ok(()) } else { api.write(&name, &wanted, &WriteMode::Leave) }
         };
         let left = self.swap("the leaving", leave, move |api| api.is_left(&read)).await;
         self.sim.with(|state| {
-            state.say(|| format!("{} leaves {}: {left:?}", recovery.executor, recovery.record));
+            state.log_event(|| format!("{} leaves {}: {left:?}", recovery.executor, recovery.record));
             if left.is_ok() {
                 // After the handover, any executor may begin this recovery again, including this one.
                 state.faults.recoveries.insert(recovery.record.clone(), String::new());
@@ -238,14 +240,14 @@ impl Journal for Ports {
         };
         let created = recovery.record.clone();
         self.swap("the new record", create, move |api| api.records.contains_key(&created)).await?;
-        let (written, won) = tokio::join!(self.write(recovery, Ground::Begin), self.win(recovery));
+        let (written, won) = tokio::join!(self.write(recovery, WriteMode::Begin), self.win(recovery));
         let began = written.and(won);
         self.sim.with(|state| state.began(self.process.operator, isolated, recovery, &began));
         began
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        self.write(recovery, Ground::Own).await
+        self.write(recovery, WriteMode::Own).await
     }
 
     async fn history(&self) -> Result<History, JournalError> {
@@ -256,23 +258,23 @@ impl Journal for Ports {
         let read = name.to_owned();
         let found = self.call("the record", move |api, _| api.records.get(&read).cloned()).await?;
         let (hold, found) = (found.as_ref().and_then(Stored::hold), found.and_then(|stored| stored.status));
-        self.sim.with(|state| state.say(|| format!("{executor} claims {name}")));
+        self.sim.with(|state| state.log_event(|| format!("{executor} claims {name}")));
         let mut recovery = found.ok_or_else(|| JournalError::Lost(format!("{name} is not there")))?;
         if recovery.phase.finished() {
             return Ok(recovery);
         }
         let from = std::mem::replace(&mut recovery.executor, executor.to_owned());
-        let ground = match (hold, over) {
-            (Some(hold), _) if is_job(executor) && from.is_empty() => Ground::Taken(hold.version),
+        let mode = match (hold, over) {
+            (Some(hold), _) if is_job(executor) && from.is_empty() => WriteMode::Taken(hold.version),
             (Some(_), Some(over)) => {
                 if let Some(job) = &mut recovery.job {
                     job.problem.clone_from(&over.reason);
                 }
-                Ground::Taken(over.version.clone())
+                WriteMode::Taken(over.version.clone())
             }
-            _ => Ground::Over(from),
+            _ => WriteMode::Over(from),
         };
-        self.write(&recovery, ground).await?;
+        self.write(&recovery, mode).await?;
         match self.win(&recovery).await {
             Err(JournalError::Lost(reason)) => {
                 let begun = recovery.phase != Phase::Pending;
@@ -287,23 +289,23 @@ impl Journal for Ports {
 
     async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
         let refused = name.to_owned();
-        self.sim.with(|state| state.say(|| format!("{name} is refused: {reason}")));
+        self.sim.with(|state| state.log_event(|| format!("{name} is refused: {reason}")));
         self.call("the refusal", move |api, _| api.refuse(&refused)).await
     }
 
     async fn checked(&self, asked: &Request, checked: Checked) -> Result<Checked, JournalError> {
-        let told = match checked.servers() {
+        let outcome = match checked.servers() {
             Some((from, to)) => format!("{from} can hand over to {to}"),
             None => checked.objections(),
         };
-        self.sim.with(|state| state.say(|| format!("{} is checked: {told}", asked.record)));
+        self.sim.with(|state| state.log_event(|| format!("{} is checked: {outcome}", asked.record)));
         let (asked, found) = (asked.clone(), checked.clone());
         self.call("the checks", move |api, _| api.checked(&asked, &found)).await?;
         Ok(checked)
     }
 
     async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
-        self.sim.with(|state| state.say(|| format!("{} writes down {to:?}", self.process.identity)));
+        self.sim.with(|state| state.log_event(|| format!("{} writes down {to:?}", self.process.identity)));
         let (from, to, read) = (from.cloned(), to.clone(), to.clone());
         let write = move |api: &mut Api, _| api.write_members(from.as_ref(), to);
         self.swap("the ackers", write, move |api| api.members.as_ref() == Some(&read)).await

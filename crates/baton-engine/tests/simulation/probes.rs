@@ -33,7 +33,7 @@ const SLOW_MS: u64 = 1000;
 
 /// Probe schedule of one server.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Pace {
+pub struct ProbeSchedule {
     interval_ms: u64,
     answer_ms: u64,
     hurry_ms: Option<u64>,
@@ -41,7 +41,7 @@ pub struct Pace {
     held: bool,
 }
 
-impl Pace {
+impl ProbeSchedule {
     pub fn of(addr: &ServerAddr, watching: &Watching) -> Self {
         Self {
             interval_ms: watching.servers.get(addr).copied().unwrap_or(100),
@@ -54,16 +54,16 @@ impl Pace {
 
 /// Time and values of the last full probe.
 #[derive(Debug, Default)]
-struct Kept {
+struct FullProbe {
     at: Option<Mono>,
     commits: Option<Commits>,
 }
 
-impl Kept {
+impl FullProbe {
     /// Makes a probe report the values of the last full probe, as a real one does. With `slow`, every probe of the
     /// primary is a full one. The first probe on a new connection always is.
-    fn fill(&mut self, look: &mut Look, held: bool, slow: bool) {
-        let Ok(seen) = look else {
+    fn fill(&mut self, result: &mut Look, held: bool, slow: bool) {
+        let Ok(seen) = result else {
             *self = Self::default();
             return;
         };
@@ -76,14 +76,14 @@ impl Kept {
 
 /// Forwards the engine's probe schedule to the probe loops. Each loop has its own channel, because tokio wakes the
 /// receivers of a shared channel in a random order that the seed does not control.
-pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(ServerAddr, watch::Sender<Pace>)>) {
+pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(ServerAddr, watch::Sender<ProbeSchedule>)>) {
     while watching.changed().await.is_ok() {
         let wanted = watching.borrow_and_update().clone();
         for (addr, pace) in &paces {
-            let wanted = Pace::of(addr, &wanted);
+            let wanted = ProbeSchedule::of(addr, &wanted);
             pace.send_if_modified(|old| {
                 // A change of `held` alone does not trigger an immediate probe.
-                let changed = Pace { held: wanted.held, ..old.clone() } != wanted;
+                let changed = ProbeSchedule { held: wanted.held, ..old.clone() } != wanted;
                 *old = wanted;
                 changed
             });
@@ -109,22 +109,22 @@ pub async fn watch(
     sim: Arc<Sim>,
     process: Arc<Process>,
     addr: ServerAddr,
-    mut paces: watch::Receiver<Pace>,
-    looks: mpsc::Sender<(ServerAddr, Look)>,
+    mut paces: watch::Receiver<ProbeSchedule>,
+    results: mpsc::Sender<(ServerAddr, Look)>,
 ) {
     // Do not probe the address of a pod that does not exist yet.
     while !is_outside(&addr) && sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
         pause(UNMADE_MS).await;
     }
-    let slow = sim.with(|state| state.keeps_semi_sync());
-    let (mut failing, mut kept) = (false, Kept::default());
+    let slow = sim.with(|state| state.manages_semi_sync());
+    let (mut failing, mut full) = (false, FullProbe::default());
     loop {
         let pace = paces.borrow_and_update().clone();
-        let mut look = look(&sim, &process, &addr, pace.answer_ms).await;
-        kept.fill(&mut look, pace.held, slow);
+        let mut result = probe(&sim, &process, &addr, pace.answer_ms).await;
+        full.fill(&mut result, pace.held, slow);
 
-        let again = std::mem::replace(&mut failing, look.is_err());
-        if looks.send((addr.clone(), look)).await.is_err() {
+        let again = std::mem::replace(&mut failing, result.is_err());
+        if results.send((addr.clone(), result)).await.is_err() {
             return;
         }
         let pause_ms = match (failing, again) {
@@ -132,12 +132,18 @@ pub async fn watch(
             (true, true) => RETRY_MS,
             (false, _) => pace.hurry_ms.unwrap_or(pace.interval_ms),
         };
-        rest(&sim, &process, &addr, &mut paces, pause_ms).await;
+        await_next_probe(&sim, &process, &addr, &mut paces, pause_ms).await;
     }
 }
 
 /// Waits until the next probe is due, the schedule switches to the fast rate, or the connection closes.
-async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut watch::Receiver<Pace>, pause_ms: u64) {
+async fn await_next_probe(
+    sim: &Arc<Sim>,
+    process: &Process,
+    addr: &ServerAddr,
+    paces: &mut watch::Receiver<ProbeSchedule>,
+    pause_ms: u64,
+) {
     let wait = pause(process.wait_ms(pause_ms));
     tokio::pin!(wait);
     loop {
@@ -146,7 +152,7 @@ async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut 
             () = sim.deaths.notified() => {
                 let server = index_of(addr);
                 let closed = |state: &mut State| {
-                    state.fleet.servers[server].power == Power::Dead && !state.seats[process.operator].deaf.contains(&server)
+                    state.fleet.servers[server].power == Power::Dead && !state.operators[process.operator].responses_dropped.contains(&server)
                 };
                 if !is_outside(addr) && sim.with(closed) {
                     return;
@@ -162,7 +168,7 @@ async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut 
     }
 }
 
-async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u64) -> Look {
+async fn probe(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u64) -> Look {
     let operator = process.operator;
     let began = process.clock(sim.now());
     let (there_ms, back_ms) = sim.with(|state| {
@@ -172,18 +178,18 @@ async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u
     pause(there_ms).await;
     let mut found = None;
     while found.is_none() && process.clock(sim.now()).since_ms(began) < answer_ms {
-        found = sim.with(|state| ask(state, operator, addr));
+        found = sim.with(|state| respond(state, operator, addr));
         if found.is_none() {
             pause(UNANSWERED_MS).await;
         }
     }
-    let Some(look) = found else {
+    let Some(result) = found else {
         let at = process.clock(sim.now());
         return Err(Failure { at, ..failure(FailureKind::Silent) });
     };
     pause(back_ms).await;
     let at = process.clock(sim.now());
-    match look {
+    match result {
         Ok(mut seen) => {
             (seen.at, seen.took_ms) = (at, at.since_ms(began));
             Ok(seen)
@@ -193,13 +199,16 @@ async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u
 }
 
 /// Returns a server's response to a probe, or `None` if no response arrives.
-fn ask(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
+fn respond(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
     if is_outside(addr) {
         return Some(failure_at(addr)).filter(|kind| *kind != FailureKind::Silent).map(|kind| Err(failure(kind)));
     }
-    let (seat, server) = (&state.seats[operator], index_of(addr));
+    let (operator_state, server) = (&state.operators[operator], index_of(addr));
     let found = &state.fleet.servers[server];
-    if seat.unheard.contains(&server) || seat.deaf.contains(&server) || !found.is_at(addr) {
+    if operator_state.requests_dropped.contains(&server)
+        || operator_state.responses_dropped.contains(&server)
+        || !found.is_at(addr)
+    {
         return None;
     }
     match found.power {

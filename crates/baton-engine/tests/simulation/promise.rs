@@ -4,7 +4,7 @@
 use baton_core::recovery::{Loss, Part, Recovery};
 
 use super::{
-    check::shown,
+    check::leader_view,
     faults::Kind,
     fleet::Event,
     server::{index_of, uuid},
@@ -24,7 +24,7 @@ const REFRESH_MS: u64 = 2000;
 
 /// A failure of only the primary while `FailoverReady` was True.
 #[derive(Debug, Clone, Copy)]
-pub struct Promise {
+pub struct ReadinessClaim {
     primary: usize,
     failed_at: u64,
     budget_ms: u64,
@@ -32,7 +32,7 @@ pub struct Promise {
 
 impl State {
     /// Starts checking I13 when a fault is about to hit only the primary. Any further fault ends the check.
-    pub fn note_promise(&mut self, kind: Kind, servers: &[usize]) {
+    pub fn note_readiness_claim(&mut self, kind: Kind, servers: &[usize]) {
         self.promise = None;
         let budget_ms = match kind {
             Kind::Kill(_) => KILLED_MS,
@@ -41,13 +41,13 @@ impl State {
         };
         let (primary, now) = (self.primary(), self.fleet.now);
         let steady = now > self.trouble_at + REFRESH_MS && self.under_way().is_none() && !self.api.asked();
-        let ready = shown(self).is_some_and(|view| {
+        let ready = leader_view(self).is_some_and(|view| {
             view.readiness.ready && view.primary.as_ref().is_some_and(|addr| index_of(addr) == primary)
         });
         if servers == [primary] && steady && ready {
             let by_job = self.jobs.as_ref().is_some_and(|policy| policy.failover.by_job);
             let budget_ms = budget_ms + if by_job { JOB_MS } else { 0 };
-            self.promise = Some(Promise { primary, failed_at: now, budget_ms });
+            self.promise = Some(ReadinessClaim { primary, failed_at: now, budget_ms });
         } else if self.long_outage {
             // I13 does not apply to this failure, so a longer outage would test nothing more.
             self.fleet.after(KILLED_MS, Event::Heal);
@@ -55,13 +55,16 @@ impl State {
     }
 
     /// Checks that clients are routed to another server, which confirms a write within the time budget (I13).
-    pub fn check_promise(&mut self) {
-        let Some(Promise { primary, failed_at, budget_ms }) = self.promise else { return };
-        let confirmed = self.fleet.told.filter(|told| told.server != primary && told.at > failed_at);
+    pub fn check_readiness_claim(&mut self) {
+        let Some(ReadinessClaim { primary, failed_at, budget_ms }) = self.promise else { return };
+        let confirmed = self
+            .fleet
+            .last_confirmed
+            .filter(|confirmation| confirmation.server != primary && confirmation.at > failed_at);
         if self.healed || self.faults.begun.is_empty() {
             // The primary is back, so a failover may no longer be due.
             self.promise = None;
-        } else if confirmed.is_some_and(|told| self.routed() == Some(told.server)) {
+        } else if confirmed.is_some_and(|confirmation| self.routed() == Some(confirmation.server)) {
             self.promise = None;
             self.fleet.coverage.promise_kept = true;
             if self.long_outage {

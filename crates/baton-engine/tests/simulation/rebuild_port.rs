@@ -26,7 +26,7 @@ use super::{
     quarantine::{Quarantine, export_job},
     server::index_of,
     sim::{Sim, pause},
-    statements::{Answer, Statement},
+    statements::{Response, Statement},
 };
 
 /// Timeout of every statement except the clone, and time within which the clone must start, in milliseconds.
@@ -99,7 +99,7 @@ async fn export(sim: Arc<Sim>, job: String, server: usize, errant: GtidSet) {
         sim.with(|state| {
             let source = &state.fleet.servers[server];
             if source.runs() && source.log().contains(&errant) {
-                state.say(|| format!("{errant} is exported from server {server}"));
+                state.log_event(|| format!("{errant} is exported from server {server}"));
                 state.rebuilds.exported = state.rebuilds.exported.union(&errant);
                 state.api.exports.insert(job.clone(), true);
             }
@@ -116,12 +116,12 @@ fn describe(failed: Failed) -> String {
 }
 
 impl Ports {
-    async fn query(&self, session: &Connection, statement: Statement, budget_ms: u64) -> Result<Answer, Failed> {
+    async fn query(&self, session: &Connection, statement: Statement, budget_ms: u64) -> Result<Response, Failed> {
         let until = self.now().plus_ms(budget_ms);
-        self.answer(self.say(session.server, session.id, statement, until), until).await
+        self.answer(self.send(session.server, session.id, statement, until), until).await
     }
 
-    async fn step(&self, session: &Connection, statement: CloneStatement) -> Result<Answer, String> {
+    async fn step(&self, session: &Connection, statement: CloneStatement) -> Result<Response, String> {
         self.query(session, Statement::Clone(statement), STEP_MS).await.map_err(describe)
     }
 
@@ -132,7 +132,7 @@ impl Ports {
         self.query(session, Statement::NoteDeadline(valid_ms), STEP_MS).await.map_err(describe)?;
         self.probe(session).await?;
         match self.step(session, CloneStatement::Lock).await? {
-            Answer::Holds(true) => Ok(()),
+            Response::Holds(true) => Ok(()),
             _ => Err("another session holds the rebuild lock".to_owned()),
         }
     }
@@ -192,20 +192,20 @@ impl RebuildPort for Ports {
     async fn probe(&self, session: &mut Connection) -> Result<Box<Observation>, String> {
         let began = self.now();
         let answer = self.query(session, Statement::Look, STEP_MS).await.map_err(describe)?;
-        let Answer::Seen(mut seen) = answer else { panic!("expected a probe result, got {answer:?}") };
+        let Response::Seen(mut seen) = answer else { panic!("expected a probe result, got {answer:?}") };
         (seen.at, seen.took_ms) = (self.now(), self.now().since_ms(began));
         Ok(seen)
     }
 
     async fn inspect(&self, session: &mut Connection, _: Option<&GtidSet>) -> Result<Seen, String> {
         let answer = self.step(session, CloneStatement::Facts).await?;
-        let Answer::Facts(facts) = answer else { panic!("expected facts, got {answer:?}") };
+        let Response::Facts(facts) = answer else { panic!("expected facts, got {answer:?}") };
         Ok(Seen { look: *self.probe(session).await?, facts: *facts })
     }
 
     async fn clone_status(&self, session: &mut Connection) -> Result<Option<Copying>, String> {
         let answer = self.step(session, CloneStatement::Status).await?;
-        let Answer::CloneStatus(status) = answer else { panic!("expected a clone status, got {answer:?}") };
+        let Response::CloneStatus(status) = answer else { panic!("expected a clone status, got {answer:?}") };
         Ok(status)
     }
 
@@ -244,7 +244,7 @@ impl RebuildPort for Ports {
         let result = self.change_status(write).await;
         let entry = to.map(|rebuild| (rebuild.state, &rebuild.message));
         let line = || format!("{} persists the rebuild of {addr} as {entry:?}: {result:?}", self.process.identity);
-        self.sim.with(|state| state.say(line));
+        self.sim.with(|state| state.log_event(line));
         result
     }
 

@@ -68,7 +68,7 @@ fn checker_detects_a_bad_clone() {
             force_clone(state, 0);
         }),
         ("which was already cloned", |state| force_clone(state, 0)),
-        ("incomplete clone and is made writable", |state| state.fleet.judge_opening(0, Epoch(2))),
+        ("incomplete clone and is made writable", |state| state.fleet.check_promotion(0, Epoch(2))),
         ("incomplete clone and is persisted as a semi-sync replica", |state| {
             let members = state.api.members.clone().unwrap();
             state.api.members = Some(Membership { ackers: BTreeSet::from([addr(0)]), ..members });
@@ -91,14 +91,14 @@ fn join_timeout_does_not_run_while_the_cluster_is_paused() {
         sim.with(|state| state.fleet.servers[0].poisoned = true);
         let applier_failed = |state: &State| state.fleet.servers[0].channel.as_ref().is_some_and(|it| it.applier_error);
         wait_for(sim, "the first attempt to join", applier_failed).await;
-        sim.with(|state| (state.api.paused, state.writers_rest) = (true, true));
+        sim.with(|state| (state.api.paused, state.clients_stopped) = (true, true));
         pause(610_000).await;
         let during_pause = sim.with(|state| entry(state)).unwrap();
         assert_eq!(during_pause.state, RebuildState::Running);
         sim.with(|state| state.api.paused = false);
         pause(15_000).await;
         assert_eq!(sim.with(|state| entry(state)), Some(during_pause), "the pause counted toward the timeout");
-        sim.with(|state| state.mend(0));
+        sim.with(|state| state.repair_applier(0));
         wait_for(sim, "the end of the rebuild", |state| entry(state).is_none()).await;
     });
     assert_eq!(failure, None);

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use baton_core::{gtid::GtidSet, policy::Policy};
 
 use super::{
-    changed::calm,
+    changed::remove_other_faults,
     cloning::Stage,
-    faults::{Fault, Kind, Target, Way, When},
+    faults::{Direction, Fault, Kind, Target, When},
     fleet::{Event, Fleet},
     random::Random,
     scenario::{WARM_MS, anything, time},
@@ -60,7 +60,7 @@ impl Rebuilds {
     /// Enables rebuilds in a scenario. In most runs, the loss of the primary is the only fault before the rebuild.
     pub fn draw(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Self {
         if random.chance(70) {
-            calm(fleet, policy, plan);
+            remove_other_faults(fleet, policy, plan);
             plan.clear();
         }
         let clone_ms = random.pick(&[100, 1500, 3000, 6000]);
@@ -70,7 +70,7 @@ impl Rebuilds {
         }
         let cut_at = WARM_MS + random.below(1000);
         plan.extend([
-            Fault { when: When::At(cut_at), kind: Kind::CutFromServers(Target::Primary, Way::Both), for_ms: 400 },
+            Fault { when: When::At(cut_at), kind: Kind::CutFromServers(Target::Primary, Direction::Both), for_ms: 400 },
             Fault {
                 when: When::At(cut_at + 300),
                 kind: Kind::Kill(Target::Primary),

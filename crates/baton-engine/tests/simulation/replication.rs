@@ -19,11 +19,11 @@ impl Fleet {
 
     /// Schedules the delivery of a server's new transactions to its replicas.
     pub fn spread(&mut self, source: usize) {
-        self.replicas_of(source).into_iter().for_each(|replica| self.hear(replica));
+        self.replicas_of(source).into_iter().for_each(|replica| self.schedule_delivery(replica));
     }
 
     /// Schedules the delivery of its source's new transactions to one replica.
-    pub fn hear(&mut self, replica: usize) {
+    pub fn schedule_delivery(&mut self, replica: usize) {
         let delay_ms = self.random.between(1, 3);
         let live = self.live(replica);
         if let Some(channel) = self.channel(replica).filter(|channel| live && !channel.delivering) {
@@ -118,7 +118,7 @@ impl Fleet {
     /// Checks whether a replica's applier is blocked. That happens if source-side semi-sync is enabled on the replica
     /// and it has too few semi-sync replicas of its own (M10).
     pub fn stalls(&self, replica: usize) -> bool {
-        self.ackers(replica).len() < self.servers[replica].waits_for()
+        self.semi_sync_replicas(replica).len() < self.servers[replica].waits_for()
     }
 
     pub fn start_applier(&mut self, replica: usize) {
@@ -173,7 +173,7 @@ impl Fleet {
             channel.generation += 1;
             self.servers[replica].last_source = Some(source);
             self.settle();
-            self.hear(replica);
+            self.schedule_delivery(replica);
         } else {
             channel.attempts += 1;
             let code = if there { OFFLINE } else { NO_CONNECTION };

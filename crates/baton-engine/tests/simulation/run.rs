@@ -35,7 +35,7 @@ const REBUILD_SETTLED_MS: u64 = 10_000;
 /// Polling interval for the state of the run, in milliseconds.
 const POLL_MS: u64 = 100;
 /// Number of polls between two interventions of the simulated user.
-const TEND_POLLS: u64 = 30;
+const INTERVENTION_POLLS: u64 = 30;
 
 #[derive(Debug, Default)]
 pub struct Outcome {
@@ -91,7 +91,7 @@ fn outcome(sim: &Sim, why_not: Option<String>) -> Outcome {
             handed_over: records().filter(|it| it.phase.promoted() && it.cause.hands_over()).count(),
             reopened: records().filter(|it| it.phase.promoted() && it.cause.reopens()).count(),
             given_up: records().filter(|it| matches!(it.phase, Phase::Failed | Phase::Refused)).count(),
-            acknowledged: state.fleet.count_told,
+            acknowledged: state.fleet.confirmed_count,
             unanswered: state.fleet.unanswered.count(),
             why_not,
             situations: state.fleet.situations(),
@@ -109,8 +109,8 @@ async fn observe(sim: &Sim) -> Option<String> {
     let mut explained: Option<(String, u64)> = None;
     let ended = until(sim, healed + LIVE_MS, |state| {
         let now = state.fleet.now;
-        if ((now - healed) / POLL_MS).is_multiple_of(TEND_POLLS) {
-            state.tend();
+        if ((now - healed) / POLL_MS).is_multiple_of(INTERVENTION_POLLS) {
+            state.intervene();
         }
         // Wait for open user requests, because a late one may still change the primary.
         let asked = state.api.asked();
@@ -128,21 +128,21 @@ async fn observe(sim: &Sim) -> Option<String> {
     })
     .await;
     sim.with(|state| {
-        let servers = check::shown(state).map(|view| view.servers.clone()).unwrap_or_default();
-        let told: Vec<_> = servers.into_iter().map(|server| (server.addr.to_string(), server.problems)).collect();
-        state.say(|| format!("people are told: {told:?}"));
+        let servers = check::leader_view(state).map(|view| view.servers.clone()).unwrap_or_default();
+        let problems: Vec<_> = servers.into_iter().map(|server| (server.addr.to_string(), server.problems)).collect();
+        state.log_event(|| format!("people are told: {problems:?}"));
     });
     match ended {
         Some(Ok(primary)) => end(sim, primary).await,
         Some(Err(why)) => {
-            let ends_well = |state: &mut super::sim::State| state.has_to_end_well();
-            if sim.with(ends_well) {
+            let ends_healthy = |state: &mut super::sim::State| state.must_end_healthy();
+            if sim.with(ends_healthy) {
                 sim.with(|state| state.fleet.fail(|| format!("I6: everybody is back, and nobody can write: {why}")));
             }
             return Some(why);
         }
         None => sim.with(|state| match &explained {
-            Some((why, _)) if state.changes.calm && state.has_to_end_well() => {
+            Some((why, _)) if state.changes.no_other_faults && state.must_end_healthy() => {
                 state.fleet.fail(|| format!("I6: everybody is back, and nobody can write for long: {why}"));
             }
             Some(_) => {}
@@ -154,23 +154,24 @@ async fn observe(sim: &Sim) -> Option<String> {
 
 /// Stops the clients, and checks that the servers converge and that the idle cluster causes no further writes.
 async fn end(sim: &Sim, primary: usize) {
-    sim.with(|state| state.writers_rest = true);
+    sim.with(|state| state.clients_stopped = true);
     await_feed(sim).await;
     let quarantine = await_rebuilds(sim).await;
     let since = sim.now();
     let deadline = since + CONVERGE_MS;
     let same = until(sim, deadline, |state| {
-        if ((state.fleet.now - since) / POLL_MS).is_multiple_of(TEND_POLLS) {
-            state.tend();
+        if ((state.fleet.now - since) / POLL_MS).is_multiple_of(INTERVENTION_POLLS) {
+            state.intervene();
         }
-        let there = check::shown(state).is_some() && check::apart(state, primary).is_none();
+        let there = check::leader_view(state).is_some() && check::divergence(state, primary).is_none();
         (there && !state.api.asked() && state.fleet.servers[primary].waiting.is_empty()).then_some(())
     })
     .await;
     sim.with(|state| {
         if same.is_none() {
-            let apart = check::apart(state, primary).unwrap_or_else(|| "I6: nobody leads, or commits wait".to_owned());
-            state.fleet.fail(|| apart);
+            let divergence =
+                check::divergence(state, primary).unwrap_or_else(|| "I6: nobody leads, or commits wait".to_owned());
+            state.fleet.fail(|| divergence);
         }
         check::finally(state, primary);
     });
@@ -197,8 +198,8 @@ async fn await_rebuilds(sim: &Sim) -> Quarantine {
     let mut changed = began;
     let settled = until(sim, began + REBUILD_MS, |state| {
         let now = state.fleet.now;
-        if ((now - began) / POLL_MS).is_multiple_of(TEND_POLLS) {
-            state.tend();
+        if ((now - began) / POLL_MS).is_multiple_of(INTERVENTION_POLLS) {
+            state.intervene();
         }
         if quarantine != state.api.quarantine {
             (quarantine, changed) = (state.api.quarantine.clone(), now);
@@ -241,7 +242,7 @@ async fn await_recorded_feed(sim: &Sim) {
 /// If Baton manages semi-sync, it may then disable semi-sync on another replica, and only afterwards remove that one
 /// from the persisted set.
 async fn settle(sim: &Sim, primary: usize) {
-    let kept = sim.with(|state| state.keeps_semi_sync());
+    let kept = sim.with(|state| state.manages_semi_sync());
     let (mut before, mut since) = (None, sim.now());
     let settled = until(sim, sim.now() + CONVERGE_MS, |state| {
         let same = check::all_same(state, primary);

@@ -6,14 +6,14 @@ use super::{
     aimed::Aim,
     api::Api,
     changed::Changes,
-    faults::{Fault, Faults, Kind, Target, Way, When},
+    faults::{Direction, Fault, Faults, Kind, Target, When},
     fleet::{Event, Fleet},
     installation,
     promise::OUTAGE_MS,
     random::Random,
     rebuilds::{self, Rebuilds},
     server::{Config, Server, addr},
-    sim::{START_MS, Seat, State},
+    sim::{OperatorState, START_MS, State},
     statements::following,
 };
 
@@ -27,12 +27,12 @@ pub const AIMED_FROM: u64 = 10_000_000;
 /// First seed with Jobs.
 pub const JOBS_FROM: u64 = 20_000_000;
 /// First seed in which Baton manages semi-sync, and makes a primary that restarted read-only writable again.
-pub const KEPT_FROM: u64 = 30_000_000;
+pub const SEMI_SYNC_FROM: u64 = 30_000_000;
 /// First seed in which the API server returns errors and watches lose events.
 pub const ERRORS_FROM: u64 = 40_000_000;
 
 /// First seed in which the spec lists only one or two servers, and Baton discovers the others.
-pub const FOUND_FROM: u64 = 50_000_000;
+pub const DISCOVERY_FROM: u64 = 50_000_000;
 /// First seed in which users request switchovers. Half of these runs have at most one other fault.
 pub const SWITCHED_FROM: u64 = 60_000_000;
 /// First seed in which servers are in zones, and semi-sync ACKs must come from a zone other than the primary's.
@@ -82,25 +82,25 @@ impl Scenario {
             plan.clone_from(&aim.plan);
             Aim::set_up(seed - AIMED_FROM, &mut fleet, &mut policy);
         } else if seed >= MORE_FROM {
-            more(&mut Random::new(!seed), &mut fleet, &mut policy, &mut plan);
+            add_more_faults(&mut Random::new(!seed), &mut fleet, &mut policy, &mut plan);
         }
-        if seed >= KEPT_FROM {
-            keep(&mut Random::new(seed.rotate_left(32)), wait_count, &mut policy, &mut plan);
+        if seed >= SEMI_SYNC_FROM {
+            manage_semi_sync(&mut Random::new(seed.rotate_left(32)), wait_count, &mut policy, &mut plan);
         }
         if seed >= ERRORS_FROM {
-            err(&mut Random::new(!seed.rotate_left(32)), &mut plan);
+            add_api_errors(&mut Random::new(!seed.rotate_left(32)), &mut plan);
         }
-        if seed >= FOUND_FROM {
-            find(&mut Random::new(seed.rotate_left(16)), &mut fleet, &mut policy);
+        if seed >= DISCOVERY_FROM {
+            require_discovery(&mut Random::new(seed.rotate_left(16)), &mut fleet, &mut policy);
         }
         if seed >= SWITCHED_FROM {
             switch_over(&mut Random::new(!seed.rotate_left(16)), &mut plan);
         }
         if seed >= ZONED_FROM {
-            place(&mut Random::new(seed.rotate_left(8)), &mut fleet, &mut policy);
+            assign_zones(&mut Random::new(seed.rotate_left(8)), &mut fleet, &mut policy);
         }
         if seed >= RULED_FROM {
-            rule(&mut Random::new(!seed.rotate_left(8)), &fleet, &mut policy, &mut plan);
+            assign_promotion_rules(&mut Random::new(!seed.rotate_left(8)), &fleet, &mut policy, &mut plan);
         }
         let changes = changes(seed, &mut fleet, &mut policy, &mut plan);
         let long_outage = (INSTALLATIONS_FROM..REBUILDS_FROM).contains(&seed)
@@ -118,13 +118,13 @@ impl Scenario {
         if seed >= JOBS_FROM {
             policy.failover.by_job = state.random.chance(50);
             state.jobs = Some(policy.clone());
-            state.seats.push(Seat::default());
+            state.operators.push(OperatorState::default());
         }
-        state.ends_well = aim.is_some_and(|aim| aim.ends_well) || state.changes.calm;
+        state.ends_healthy = aim.is_some_and(|aim| aim.ends_healthy) || state.changes.no_other_faults;
         schedule(&mut state);
         let faults = state.faults.plan.clone();
-        state.say(|| format!("seed {seed}: {servers} servers, {operators} operators, W {wait_count}, {tier:?}"));
-        faults.iter().for_each(|fault| state.say(|| format!("planned: {fault:?}")));
+        state.log_event(|| format!("seed {seed}: {servers} servers, {operators} operators, W {wait_count}, {tier:?}"));
+        faults.iter().for_each(|fault| state.log_event(|| format!("planned: {fault:?}")));
         Self { operators, policy, state }
     }
 }
@@ -216,7 +216,7 @@ fn plan(random: &mut Random) -> Vec<Fault> {
 }
 
 /// Adds the faults and settings of the seeds from `MORE_FROM` on.
-fn more(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
+fn add_more_faults(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     let replica = |random: &mut Random| Target::Replica(random.index(5));
     if random.chance(25) {
         plan.push(Fault { when: at(random), kind: Kind::Wipe(replica(random)), for_ms: time(random) });
@@ -256,7 +256,7 @@ fn more(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut 
 }
 
 /// Lets Baton manage semi-sync and usually also read-only primaries. Some runs also restart all servers at once.
-fn keep(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
+fn manage_semi_sync(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
     policy.semi_sync = (wait_count > 0).then_some(SemiSync { acks: wait_count, zones: 1 });
     policy.failover.read_only = if random.chance(80) { Mode::Automatic } else { Mode::DetectOnly };
     if random.chance(40) {
@@ -271,7 +271,7 @@ fn keep(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Ve
 }
 
 /// Adds API server errors and lost watch events, mostly during a recovery.
-fn err(random: &mut Random, plan: &mut Vec<Fault>) {
+fn add_api_errors(random: &mut Random, plan: &mut Vec<Fault>) {
     let percent = |random: &mut Random| random.pick(&[20, 50, 100]);
     let when = |random: &mut Random| {
         if random.chance(60) { When::Statement(random.between(1, 40)) } else { at(random) }
@@ -291,7 +291,7 @@ fn err(random: &mut Random, plan: &mut Vec<Fault>) {
 }
 
 /// Keeps only one or two servers in the spec, so that the others must be discovered.
-fn find(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
+fn require_discovery(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     fleet.lists_replicas = true;
     let all: Vec<_> = policy.servers.keys().cloned().collect();
     let (any, other) = (random.index(all.len()), random.index(all.len()));
@@ -317,24 +317,24 @@ fn switch_over(random: &mut Random, plan: &mut Vec<Fault>) {
 
 /// Spreads the servers over two or three zones, so that every server has replicas in another zone to send semi-sync
 /// ACKs.
-fn place(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
+fn assign_zones(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     let zones = random.pick(&[2, 3]);
     for server in &mut fleet.servers {
         server.zone = Some(server.index % zones);
     }
-    if let Some(wish) = &mut policy.semi_sync {
-        wish.zones = 2;
+    if let Some(semi_sync) = &mut policy.semi_sync {
+        semi_sync.zones = 2;
     }
 }
 
 /// Gives each server a random promotion rule. Usually also partitions one replica for a while, so that it falls behind.
-fn rule(random: &mut Random, fleet: &Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
+fn assign_promotion_rules(random: &mut Random, fleet: &Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     use PromotionRule::{Must, MustNot, Neutral, Prefer, PreferNot};
     let rules = [Must, Prefer, Neutral, Neutral, PreferNot, MustNot];
     let drawn = fleet.servers.iter().map(|server| (addr(server.index), random.pick(&rules)));
     policy.promotion.registered = drawn.collect();
     if random.chance(70) {
-        let kind = Kind::CutFromServers(Target::Replica(random.index(5)), Way::Both);
+        let kind = Kind::CutFromServers(Target::Replica(random.index(5)), Direction::Both);
         plan.push(Fault { when: When::At(WARM_MS + random.below(1000)), kind, for_ms: time(random) });
     }
 }
@@ -367,8 +367,8 @@ fn loss(random: &mut Random) -> Fault {
     Fault { when: When::At(WARM_MS + random.below(2000)), kind, for_ms: time(random) }
 }
 
-fn way(random: &mut Random) -> Way {
-    random.pick(&[Way::Both, Way::In, Way::Out])
+fn way(random: &mut Random) -> Direction {
+    random.pick(&[Direction::Both, Direction::In, Direction::Out])
 }
 
 pub fn target(random: &mut Random) -> Target {

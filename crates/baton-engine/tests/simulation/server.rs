@@ -138,7 +138,7 @@ pub struct Server {
     /// Whether the applier fails on the next transaction.
     pub poisoned: bool,
     /// Epoch in which the server was last made writable.
-    pub reign: Epoch,
+    pub writable_epoch: Epoch,
     /// Cluster-wide sequence number of the last time this server was made writable, or 0. The server with the highest
     /// number is the primary.
     pub opened: u64,
@@ -199,7 +199,7 @@ impl Server {
             lag_ms: 0,
             zone: None,
             poisoned: false,
-            reign: Epoch(0),
+            writable_epoch: Epoch(0),
             opened: 0,
             arrived: 0,
             begun: 0,
@@ -332,7 +332,7 @@ impl Server {
             executed: self.executed.clone(),
             purged: GtidSet::default(),
             written: GtidSet::default(),
-            channels: self.channel.iter().map(|channel| shown(channel, now, heartbeat_ms)).collect(),
+            channels: self.channel.iter().map(|channel| observe_channel(channel, now, heartbeat_ms)).collect(),
             downstream: Vec::new(),
             semi_sync: SemiSync {
                 source: Some(SemiSyncSource {
@@ -365,7 +365,7 @@ impl Server {
     }
 }
 
-pub fn shown(channel: &Channel, now: u64, heartbeat_ms: u64) -> observation::Channel {
+pub fn observe_channel(channel: &Channel, now: u64, heartbeat_ms: u64) -> observation::Channel {
     let live_ms = channel.live_since.map_or(0, |since| now - since);
     let position = ("bin.1".to_owned(), channel.position);
     observation::Channel {

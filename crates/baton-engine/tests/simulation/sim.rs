@@ -27,32 +27,32 @@ use super::{
     faults::Faults,
     fleet::{Event, Fleet},
     operator::{Gate, Process},
-    promise::Promise,
+    promise::ReadinessClaim,
     random::Random,
     rebuilds::Rebuilds,
     server::Power,
-    statements::{Answer, Statement},
+    statements::{Response, Statement},
 };
 
 /// Simulated time at the start of a run, in milliseconds. It is above zero so that earlier times are representable.
 pub const START_MS: u64 = 100_000;
 /// Polling interval for a statement that is still executing, in milliseconds.
-const AT_IT_MS: u64 = 3;
+const EXECUTING_POLL_MS: u64 = 3;
 /// Retransmission interval for a statement that a network partition blocks, in milliseconds.
-const AGAIN_MS: u64 = 100;
+const RETRANSMIT_MS: u64 = 100;
 /// Maximum number of lines in the log of a run.
 const LOG_MAX: usize = 400_000;
 
 /// The simulation's state for one operator replica: its current process, and what it can reach.
 #[derive(Debug, Default)]
-pub struct Seat {
+pub struct OperatorState {
     pub gate: Arc<Gate>,
     pub leads: bool,
     pub view: Option<ClusterView>,
     /// Servers that do not receive this operator's traffic.
-    pub unheard: BTreeSet<usize>,
+    pub requests_dropped: BTreeSet<usize>,
     /// Servers whose traffic this operator does not receive.
-    pub deaf: BTreeSet<usize>,
+    pub responses_dropped: BTreeSet<usize>,
     pub cut_from_api: bool,
     /// Servers that became unreachable for this operator at the same time, if they are a majority.
     pub isolated: BTreeSet<usize>,
@@ -67,8 +67,8 @@ pub struct Seat {
 pub struct State {
     pub fleet: Fleet,
     pub api: Api,
-    pub seats: Vec<Seat>,
-    /// The policy for Jobs, or `None` if the run has no Jobs. Jobs use the last entry of `seats`.
+    pub operators: Vec<OperatorState>,
+    /// The policy for Jobs, or `None` if the run has no Jobs. Jobs use the last entry of `operators`.
     pub jobs: Option<Policy>,
     pub faults: Faults,
     pub random: Random,
@@ -90,18 +90,18 @@ pub struct State {
     /// Number of API server writes when the records were last checked.
     pub checked_writes: u64,
     /// Time since which the status has been healthy although clients cannot write.
-    pub well_since: Option<u64>,
+    pub healthy_since: Option<u64>,
     pub block_ms: u64,
     /// Whether every server must replicate at the end, even if the status reports a problem for it.
-    pub ends_well: bool,
+    pub ends_healthy: bool,
     pub changes: Changes,
     pub rebuilds: Rebuilds,
     /// Whether a server with a new disk may also lose its replication configuration.
     pub bare_wipes: bool,
-    pub writers_rest: bool,
+    pub clients_stopped: bool,
     pub healed: bool,
     /// The failure for which I13 is being checked.
-    pub promise: Option<Promise>,
+    pub promise: Option<ReadinessClaim>,
     /// Whether the only fault is an outage of the primary, which lasts until the cluster is writable again.
     pub long_outage: bool,
     /// State at the last check of I1 and I4: the routed server, its `opened` number, and the number of confirmed
@@ -115,7 +115,7 @@ impl State {
         Self {
             fleet,
             api,
-            seats: (0..operators).map(|_| Seat::default()).collect(),
+            operators: (0..operators).map(|_| OperatorState::default()).collect(),
             jobs: None,
             faults,
             random,
@@ -130,13 +130,13 @@ impl State {
             trouble_at: 0,
             idle_writes: None,
             checked_writes: 0,
-            well_since: None,
+            healthy_since: None,
             block_ms: 0,
-            ends_well: false,
+            ends_healthy: false,
             changes: Changes::default(),
             rebuilds: Rebuilds::default(),
             bare_wipes: false,
-            writers_rest: false,
+            clients_stopped: false,
             healed: false,
             promise: None,
             long_outage: false,
@@ -145,7 +145,7 @@ impl State {
         }
     }
 
-    pub fn say(&mut self, line: impl FnOnce() -> String) {
+    pub fn log_event(&mut self, line: impl FnOnce() -> String) {
         if let Some(log) = self.log.as_mut().filter(|log| log.len() < LOG_MAX) {
             log.push(format!("{:>9.3} {}", (self.fleet.now as f64 - START_MS as f64) / 1000.0, line()));
         }
@@ -153,16 +153,16 @@ impl State {
 
     /// Returns true with the given probability. It draws no random number for 0 percent, so seeds without that fault
     /// keep their random sequence.
-    pub fn strikes(&mut self, percent: u64) -> bool {
+    pub fn happens(&mut self, percent: u64) -> bool {
         percent > 0 && self.random.chance(percent)
     }
 
     fn requests_arrive(&self, operator: usize, server: usize) -> bool {
-        !self.seats[operator].unheard.contains(&server)
+        !self.operators[operator].requests_dropped.contains(&server)
     }
 
     fn answers_arrive(&self, operator: usize, server: usize) -> bool {
-        !self.seats[operator].deaf.contains(&server)
+        !self.operators[operator].responses_dropped.contains(&server)
     }
 }
 
@@ -257,7 +257,7 @@ impl Sim {
         session: u64,
         statement: Statement,
         within_ms: u64,
-    ) -> oneshot::Receiver<Answer> {
+    ) -> oneshot::Receiver<Response> {
         let (answer, receiver) = oneshot::channel();
         let sim = Arc::clone(self);
         tokio::spawn(async move {
@@ -265,7 +265,7 @@ impl Sim {
             let until = sim.now() + within_ms;
             pause(there_ms).await;
             let sent = Sent { operator, server, session, statement, until };
-            let Some(result) = sim.carry_out(&sent).await else { return };
+            let Some(result) = sim.deliver_and_execute(&sent).await else { return };
             pause(back_ms).await;
             if sim.with(|state| state.answers_arrive(operator, server)) {
                 drop(answer.send(result));
@@ -276,7 +276,7 @@ impl Sim {
 
     /// Delivers and executes a statement. A statement that a partition delays arrives when the partition ends, even if
     /// the sender has stopped waiting. A connection attempt is dropped instead, which returns `None`.
-    async fn carry_out(&self, sent: &Sent) -> Option<Answer> {
+    async fn deliver_and_execute(&self, sent: &Sent) -> Option<Response> {
         let Sent { operator, server, session, ref statement, until } = *sent;
         let taken = loop {
             let taken = self.with(|state| {
@@ -286,20 +286,20 @@ impl Sim {
             match taken {
                 Some(taken) => break taken,
                 None if matches!(statement, Statement::Connect(_)) => return None,
-                None => pause(AGAIN_MS).await,
+                None => pause(RETRANSMIT_MS).await,
             }
         };
-        let Some((incarnation, ticket)) = taken else { return Some(Answer::Gone) };
+        let Some((incarnation, ticket)) = taken else { return Some(Response::Gone) };
         let mut begun_at = None;
         loop {
             let answer = self.with(|state| {
                 let found = &mut state.fleet.servers[server];
                 if found.power == Power::Dead || found.incarnation != incarnation {
-                    return Answer::Gone;
+                    return Response::Gone;
                 }
                 // A server that was frozen executes its queued statements in order of arrival.
                 if found.power == Power::Frozen || (begun_at.is_none() && found.begun + 1 != ticket) {
-                    return Answer::Wait;
+                    return Response::Wait;
                 }
                 let now = state.fleet.now;
                 let begun = *begun_at.get_or_insert_with(|| {
@@ -310,19 +310,20 @@ impl Sim {
                 // On a real server, setting the clock back would let the late statement pass (`docs/safety.md`, "Known
                 // limits").
                 if begun > until && holds(Rule::InTime) {
-                    return Answer::Refused(1242, "it came too late");
+                    return Response::Refused(1242, "it came too late");
                 }
                 let answer = state.fleet.execute(server, session, statement, now - begun);
                 if first {
-                    state.judge(operator, server, statement, &answer);
-                    state
-                        .say(|| format!("operator {operator} to server {server}: {statement:?} -> {}", short(&answer)));
+                    state.check_statement(operator, server, statement, &answer);
+                    state.log_event(|| {
+                        format!("operator {operator} to server {server}: {statement:?} -> {}", short(&answer))
+                    });
                     state.stepped();
                 }
                 answer
             });
             match answer {
-                Answer::Wait => pause(AT_IT_MS).await,
+                Response::Wait => pause(EXECUTING_POLL_MS).await,
                 answer => return Some(answer),
             }
         }
@@ -345,9 +346,9 @@ impl Sim {
                 (there_ms, back_ms, state.random.chance(flaky), state.random.chance(flaky))
             });
             let (refused, failed) =
-                sim.with(|state| (state.strikes(state.api_refuses), state.strikes(state.api_fails)));
+                sim.with(|state| (state.happens(state.api_refuses), state.happens(state.api_fails)));
             pause(there_ms).await;
-            let out = |state: &State| state.api_out || state.seats[operator].cut_from_api;
+            let out = |state: &State| state.api_out || state.operators[operator].cut_from_api;
             let result = sim.with(|state| {
                 let (now, before) = (state.fleet.now, state.api.changes());
                 let result = (!lost && !refused && !out(state)).then(|| change(&mut state.api, now));
@@ -363,8 +364,8 @@ impl Sim {
 }
 
 /// Formats a response for the log.
-fn short(answer: &Answer) -> String {
-    let Answer::Seen(seen) = answer else { return format!("{answer:?}") };
+fn short(answer: &Response) -> String {
+    let Response::Seen(seen) = answer else { return format!("{answer:?}") };
     let channel = seen.channels.iter().map(|channel| {
         let source = channel.source.as_ref().map(ToString::to_string).unwrap_or_default();
         format!(" {:?} from {source}, received {}", channel.receiver, channel.received)
@@ -390,7 +391,9 @@ impl State {
             Event::Silence(replica, generation) => fleet.fall_silent(replica, generation),
             Event::Write(server) => {
                 let written = fleet.write(server);
-                self.say(|| format!("a client writes to {server}: {}", if written { "taken" } else { "refused" }));
+                self.log_event(|| {
+                    format!("a client writes to {server}: {}", if written { "taken" } else { "refused" })
+                });
             }
             Event::Client => self.client(),
             Event::Fault(number) => self.inject(number),

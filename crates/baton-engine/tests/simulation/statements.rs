@@ -69,7 +69,7 @@ pub enum Statement {
 }
 
 #[derive(Debug)]
-pub enum Answer {
+pub enum Response {
     Done,
     Session(u64),
     Epoch(Epoch),
@@ -86,35 +86,35 @@ pub enum Answer {
 
 impl Fleet {
     /// Executes or continues a statement. `since` is the time for which it has been executing, in milliseconds.
-    pub fn execute(&mut self, index: usize, session: u64, statement: &Statement, since: u64) -> Answer {
+    pub fn execute(&mut self, index: usize, session: u64, statement: &Statement, since: u64) -> Response {
         if let Statement::Connect(epoch) = statement {
             self.sessions += 1;
             let fresh = Session { epoch: *epoch, ..Session::default() };
             self.servers[index].sessions.insert(self.sessions, fresh);
-            return Answer::Session(self.sessions);
+            return Response::Session(self.sessions);
         }
         if !self.servers[index].sessions.contains_key(&session) {
-            return Answer::Gone;
+            return Response::Gone;
         }
-        if self.servers[index].disk_stalls && statement.is_kept() {
-            return Answer::Wait;
+        if self.servers[index].disk_stalls && statement.writes_metadata() {
+            return Response::Wait;
         }
         match statement {
-            Statement::Look => Answer::Seen(Box::new(self.look(index))),
+            Statement::Look => Response::Seen(Box::new(self.look(index))),
             Statement::StopReceiver => self.done(|fleet| fleet.stop_receiver(index)),
             Statement::StartReceiver => self.done(|fleet| fleet.start_receiver(index)),
             Statement::StartApplier => self.done(|fleet| fleet.start_applier(index)),
             Statement::StopReplication => self.stop_replication(index),
             Statement::WaitApplied(set, wait_ms) => match self.has_applied(index, set) {
-                false if since < *wait_ms => Answer::Wait,
-                _ => Answer::Done,
+                false if since < *wait_ms => Response::Wait,
+                _ => Response::Done,
             },
             Statement::Feed(change) => self.change_feed(index, *change),
             Statement::Clone(statement) => self.execute_clone(index, session, statement),
             Statement::Offline(on) => self.offline(index, *on),
             Statement::ReadOnly => self.read_only(index, since),
             Statement::BlockWrites => self.read_only(index, since + LOCK_WAIT_MS - BLOCK_WAIT_MS),
-            Statement::CloseOffline if since >= FENCE_WAIT_MS && !self.servers[index].hung.is_empty() => Answer::Done,
+            Statement::CloseOffline if since >= FENCE_WAIT_MS && !self.servers[index].hung.is_empty() => Response::Done,
             Statement::CloseOffline => self.read_only(index, since),
             Statement::EndClients => self.done(|fleet| fleet.cut_off_clients(index)),
             Statement::SemiSyncSource(on, wait_count) => self.semi_sync_source(index, *on, *wait_count),
@@ -123,20 +123,20 @@ impl Fleet {
             Statement::EmptyCommit => self.empty_commit(index, session),
             Statement::SemiSyncReplica(on) => {
                 self.servers[index].replica_side = *on;
-                Answer::Done
+                Response::Done
             }
             Statement::AdministratorsOnly => {
                 (self.servers[index].read_only, self.servers[index].super_read_only) = (true, false);
                 self.servers[index].read_only_since_boot = false;
-                Answer::Done
+                Response::Done
             }
             _ => self.claim(index, session, statement),
         }
     }
 
-    fn done(&mut self, change: impl FnOnce(&mut Self)) -> Answer {
+    fn done(&mut self, change: impl FnOnce(&mut Self)) -> Response {
         change(self);
-        Answer::Done
+        Response::Done
     }
 
     fn has_applied(&self, index: usize, set: &GtidSet) -> bool {
@@ -149,7 +149,7 @@ impl Fleet {
     }
 
     pub fn look(&self, index: usize) -> Observation {
-        let mut seen = self.servers[index].observe(self.now, &self.ackers(index), self.heartbeat_ms);
+        let mut seen = self.servers[index].observe(self.now, &self.semi_sync_replicas(index), self.heartbeat_ms);
         if self.lists_replicas {
             let listed = self.replicas_of(index).into_iter().filter(|it| self.live(*it) && !self.servers[*it].hidden);
             let host = |it: usize| self.servers[it].addr().host().to_owned();
@@ -165,22 +165,22 @@ impl Fleet {
     }
 
     /// Stops the receiver and the applier. This blocks while the applier waits for semi-sync ACKs (M10).
-    pub fn stop_replication(&mut self, index: usize) -> Answer {
+    pub fn stop_replication(&mut self, index: usize) -> Response {
         let server = &self.servers[index];
-        let Some(channel) = &server.channel else { return Answer::Done };
+        let Some(channel) = &server.channel else { return Response::Done };
         if channel.applier && self.stalls(index) && !server.executed.contains(&channel.received) {
-            return Answer::Wait;
+            return Response::Wait;
         }
         self.stop_receiver(index);
         if let Some(channel) = &mut self.servers[index].channel {
             channel.applier = false;
         }
-        Answer::Done
+        Response::Done
     }
 
     /// Sets `offline_mode`. Enabling it disconnects replicas and clients, without confirming the clients' waiting
     /// commits (M3).
-    pub fn offline(&mut self, index: usize, on: bool) -> Answer {
+    pub fn offline(&mut self, index: usize, on: bool) -> Response {
         self.servers[index].offline = on;
         if on {
             self.cut_off_clients(index);
@@ -191,48 +191,48 @@ impl Fleet {
             });
             self.settle();
         }
-        Answer::Done
+        Response::Done
     }
 
     /// Sets `super_read_only`. This blocks while any commit is unfinished, for example waiting for a semi-sync ACK
     /// (M4), and fails after the lock wait timeout.
-    fn read_only(&mut self, index: usize, since: u64) -> Answer {
+    fn read_only(&mut self, index: usize, since: u64) -> Response {
         let waits = self.servers[index].under_way().next().is_some();
         if waits && since < LOCK_WAIT_MS {
-            return Answer::Wait;
+            return Response::Wait;
         }
         if waits {
-            return Answer::Refused(1205, "lock wait timeout exceeded");
+            return Response::Refused(1205, "lock wait timeout exceeded");
         }
         (self.servers[index].read_only, self.servers[index].super_read_only) = (true, true);
         self.servers[index].read_only_since_boot = false;
-        Answer::Done
+        Response::Done
     }
 
     /// Enables or disables source-side semi-sync. Disabling it confirms all waiting commits to their clients (M2).
-    fn semi_sync_source(&mut self, index: usize, on: bool, wait_count: u32) -> Answer {
+    fn semi_sync_source(&mut self, index: usize, on: bool, wait_count: u32) -> Response {
         self.servers[index].source_side = on;
         if on {
             self.servers[index].wait_count = wait_count;
         }
         self.release(index);
         self.apply_soon(index);
-        Answer::Done
+        Response::Done
     }
 
-    fn change_source(&mut self, index: usize, statement: &Statement) -> Answer {
+    fn change_source(&mut self, index: usize, statement: &Statement) -> Response {
         let Some(channel) = self.servers[index].channel.clone() else {
             if let Statement::ChangeSource(source, life) = statement {
-                self.judge_source(index, *source);
+                self.check_new_source(index, *source);
                 self.servers[index].channel = Some(Channel { life: *life, ..following(*source) });
             }
-            return Answer::Done;
+            return Response::Done;
         };
         if channel.receiver != Receiver::Stopped {
-            return Answer::Refused(3021, "this operation cannot be performed with a running replica io thread");
+            return Response::Refused(3021, "this operation cannot be performed with a running replica io thread");
         }
         if let Statement::ChangeSource(source, _) = statement {
-            self.judge_source(index, *source);
+            self.check_new_source(index, *source);
         }
         // Changing the source discards the relay logs if the applier is stopped too.
         let kept = if channel.applier { channel.received.clone() } else { GtidSet::default() };
@@ -249,56 +249,56 @@ impl Fleet {
             }
             _ => None,
         };
-        Answer::Done
+        Response::Done
     }
 
     /// Inserts the epoch row. `again` is true if the row was already inserted and its commit is waiting.
-    fn write_epoch(&mut self, index: usize, epoch: Epoch, again: bool) -> Answer {
+    fn write_epoch(&mut self, index: usize, epoch: Epoch, again: bool) -> Response {
         if self.newest_epoch(index) == epoch {
-            return Answer::Done;
+            return Response::Done;
         }
         let server = &self.servers[index];
         let is_row = |set: &GtidSet| self.epochs.iter().any(|(row, of)| *of == epoch && row == set);
         let waits = server.under_way().any(|commit| is_row(&commit.set));
         if waits || again {
-            return Answer::Wait;
+            return Response::Wait;
         }
         if server.super_read_only {
-            return Answer::Refused(1290, "the server is running with --super-read-only");
+            return Response::Refused(1290, "the server is running with --super-read-only");
         }
         self.commit_epoch(index, epoch);
-        Answer::Wait
+        Response::Wait
     }
 
     /// Commits an empty transaction, which waits for semi-sync ACKs like any other commit.
-    fn empty_commit(&mut self, index: usize, session: u64) -> Answer {
+    fn empty_commit(&mut self, index: usize, session: u64) -> Response {
         let server = &self.servers[index];
         if let Some(wrote) = &server.sessions[&session].wrote {
-            return if server.executed.contains(wrote) { Answer::Done } else { Answer::Wait };
+            return if server.executed.contains(wrote) { Response::Done } else { Response::Wait };
         }
         if server.super_read_only {
-            return Answer::Refused(1290, "the server is running with --super-read-only");
+            return Response::Refused(1290, "the server is running with --super-read-only");
         }
         let set = self.commit(index, false);
         self.servers[index].sessions.get_mut(&session).unwrap().wrote = Some(set);
-        Answer::Wait
+        Response::Wait
     }
 
-    fn claim(&mut self, index: usize, session: u64, statement: &Statement) -> Answer {
+    fn claim(&mut self, index: usize, session: u64, statement: &Statement) -> Response {
         let now = self.now;
         let newest = self.newest_epoch(index);
         let server = &mut self.servers[index];
         let clock = server.clock(now);
         let own = server.sessions.get_mut(&session).unwrap();
         match statement {
-            Statement::NewestEpoch => return Answer::Epoch(newest),
+            Statement::NewestEpoch => return Response::Epoch(newest),
             Statement::EndClaims(epoch) => {
                 if !holds(Rule::ClaimEnds) {
-                    return Answer::Done;
+                    return Response::Done;
                 }
                 let higher = server.sessions.values().filter_map(|other| other.epoch).find(|other| other > epoch);
                 if let Some(higher) = higher {
-                    return Answer::Epoch(higher);
+                    return Response::Epoch(higher);
                 }
                 server.sessions.retain(|id, other| *id == session || other.epoch.is_none());
                 server.lock = server.lock.filter(|holder| server.sessions.contains_key(holder));
@@ -312,30 +312,31 @@ impl Fleet {
             }
             Statement::Mark => own.mark = clock,
             Statement::NoteDeadline(valid_ms) => own.deadline = Some(own.mark + i64::try_from(*valid_ms).unwrap()),
-            Statement::HoldsClaim => return Answer::Holds(server.lock == Some(session) || !holds(Rule::ClaimEnds)),
+            Statement::HoldsClaim => return Response::Holds(server.lock == Some(session) || !holds(Rule::ClaimEnds)),
             Statement::Unfence
                 if own.deadline.is_some_and(|deadline| clock < deadline || !holds(Rule::ServerDeadline)) =>
             {
-                let reign = own.epoch.unwrap_or_default();
+                let writable_epoch = own.epoch.unwrap_or_default();
                 (server.read_only, server.super_read_only, server.offline) = (false, false, false);
-                (server.reign, server.read_only_since_boot) = (reign, false);
+                (server.writable_epoch, server.read_only_since_boot) = (writable_epoch, false);
                 self.openings += 1;
                 server.opened = self.openings;
-                self.one_of_a_reign(index, reign);
-                self.judge_opening(index, reign);
+                self.check_single_writer(index, writable_epoch);
+                self.check_promotion(index, writable_epoch);
             }
             Statement::GiveClaimBack => server.lock = server.lock.filter(|holder| *holder != session),
             _ => {}
         }
-        Answer::Done
+        Response::Done
     }
 
     /// Checks that no other server without semi-sync is still writable in the same epoch (I3).
-    fn one_of_a_reign(&mut self, index: usize, reign: Epoch) {
-        let beside =
-            |other: &&Server| other.index != index && other.open() && other.reign == reign && other.waits_for() == 0;
+    fn check_single_writer(&mut self, index: usize, writable_epoch: Epoch) {
+        let beside = |other: &&Server| {
+            other.index != index && other.open() && other.writable_epoch == writable_epoch && other.waits_for() == 0
+        };
         if let Some(other) = self.servers.iter().find(beside).map(|other| other.index) {
-            self.fail(|| format!("I3: {index} and {other} both accept writes in epoch {reign}"));
+            self.fail(|| format!("I3: {index} and {other} both accept writes in epoch {writable_epoch}"));
         }
     }
 

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use baton_core::{gtid::GtidSet, id::ServerAddr, switchover::Wish};
 
 use super::{
-    faults::{Kind, Way},
+    faults::{Direction, Kind},
     server::{Power, one},
     sim::State,
 };
 
 impl State {
-    pub fn strike(&mut self, kind: Kind, servers: &[usize], operators: &[usize]) {
+    pub fn apply_fault(&mut self, kind: Kind, servers: &[usize], operators: &[usize]) {
         let first = servers.first().copied().unwrap_or_default();
         match kind {
             Kind::Kill(_) => self.kill(first),
@@ -20,8 +20,8 @@ impl State {
             Kind::CutFromOperators { way, .. } => self.cut_operators(first, operators, way),
             Kind::CutFromServers(_, way) => self.cut_servers(first, way),
             Kind::Isolate(_) => {
-                self.cut_operators(first, operators, Way::Both);
-                self.cut_servers(first, Way::Both);
+                self.cut_operators(first, operators, Direction::Both);
+                self.cut_servers(first, Direction::Both);
             }
             Kind::Split(_) => self.split(servers, operators),
             Kind::Lag(_, lag_ms) => self.fleet.servers[first].lag_ms = lag_ms,
@@ -30,10 +30,10 @@ impl State {
                 self.fleet.servers[first].clock_offset_ms += by_ms;
                 self.fleet.servers[first].clock_was_set = true;
             }
-            Kind::KillLeader => self.seats[operators[0]].gate.killed.notify_one(),
-            Kind::FreezeLeader => self.seats[operators[0]].gate.freeze(),
+            Kind::KillLeader => self.operators[operators[0]].gate.killed.notify_one(),
+            Kind::FreezeLeader => self.operators[operators[0]].gate.freeze(),
             Kind::ApiOut => self.api_out = true,
-            Kind::ApiOutForLeader => self.seats[operators[0]].cut_from_api = true,
+            Kind::ApiOutForLeader => self.operators[operators[0]].cut_from_api = true,
             Kind::ApiSlow(slow_ms) => self.api_slow_ms = slow_ms,
             Kind::Flaky(percent) => self.flaky = percent,
             Kind::WatchesLate(late_ms) => self.watch_late_ms = late_ms,
@@ -52,14 +52,14 @@ impl State {
                 let candidate = self.asked(candidate);
                 self.api.ask(candidate, Some(wish));
             }
-            Kind::StopLeader => self.seats[operators[0]].gate.stopped.notify_one(),
+            Kind::StopLeader => self.operators[operators[0]].gate.stopped.notify_one(),
             Kind::CutOff => {
                 self.note_isolation(servers, operators);
-                servers.iter().for_each(|server| self.cut_operators(*server, operators, Way::Both));
+                servers.iter().for_each(|server| self.cut_operators(*server, operators, Direction::Both));
             }
-            Kind::KillOperators if self.known_to_one() => {}
+            Kind::KillOperators if self.is_known_only_to_executor() => {}
             Kind::KillOperators => {
-                operators.iter().for_each(|operator| self.seats[*operator].gate.killed.notify_one());
+                operators.iter().for_each(|operator| self.operators[*operator].gate.killed.notify_one());
             }
             Kind::DeleteRecord => self.delete_record(),
             Kind::StopReplica => self.stop_replica(),
@@ -104,39 +104,42 @@ impl State {
     /// Records, for each operator, which of these servers are about to become unreachable, if they are a majority.
     fn note_isolation(&mut self, servers: &[usize], operators: &[usize]) {
         for operator in operators {
-            let seat = &self.seats[*operator];
+            let operator_state = &self.operators[*operator];
             let known = self.fleet.servers.iter().filter(|server| !server.hidden).count();
             let audible = |server: &&usize| {
                 let found = &self.fleet.servers[**server];
-                found.runs() && !found.hidden && !seat.deaf.contains(*server) && !seat.unheard.contains(*server)
+                found.runs()
+                    && !found.hidden
+                    && !operator_state.responses_dropped.contains(*server)
+                    && !operator_state.requests_dropped.contains(*server)
             };
             let silent: BTreeSet<_> = servers.iter().filter(audible).copied().collect();
             if silent.len() * 2 > known {
-                self.seats[*operator].isolated = silent;
+                self.operators[*operator].isolated = silent;
             }
         }
     }
 
-    fn cut_operators(&mut self, server: usize, operators: &[usize], way: Way) {
+    fn cut_operators(&mut self, server: usize, operators: &[usize], way: Direction) {
         for operator in operators {
-            if way != Way::Out {
-                self.seats[*operator].unheard.insert(server);
+            if way != Direction::Out {
+                self.operators[*operator].requests_dropped.insert(server);
             }
-            if way != Way::In {
-                self.seats[*operator].deaf.insert(server);
+            if way != Direction::In {
+                self.operators[*operator].responses_dropped.insert(server);
             }
         }
     }
 
-    fn cut_servers(&mut self, server: usize, way: Way) {
+    fn cut_servers(&mut self, server: usize, way: Direction) {
         let hidden = |index: usize| self.fleet.servers[index].hidden;
         let others: Vec<_> =
             (0..self.fleet.servers.len()).filter(|other| *other != server && !hidden(*other)).collect();
         for other in others {
-            if way != Way::Out {
+            if way != Direction::Out {
                 self.fleet.cut.insert((other, server));
             }
-            if way != Way::In {
+            if way != Direction::In {
                 self.fleet.cut.insert((server, other));
             }
         }
@@ -147,11 +150,11 @@ impl State {
         for (one, other) in servers.iter().flat_map(|one| others.iter().map(move |other| (*one, *other))) {
             self.fleet.cut.extend([(one, other), (other, one)]);
         }
-        for operator in 0..self.seats.len() {
+        for operator in 0..self.operators.len() {
             let away = if operators.contains(&operator) { &others } else { servers };
             self.note_isolation(away, &[operator]);
-            self.seats[operator].unheard.extend(away.iter().copied());
-            self.seats[operator].deaf.extend(away.iter().copied());
+            self.operators[operator].requests_dropped.extend(away.iter().copied());
+            self.operators[operator].responses_dropped.extend(away.iter().copied());
         }
     }
 
@@ -159,7 +162,7 @@ impl State {
         let Some(at) = self.faults.begun.iter().position(|(begun, ..)| *begun == number) else { return };
         let (_, servers, operators) = self.faults.begun.remove(at);
         let kind = self.faults.plan[number].kind;
-        self.say(|| format!("fault {kind:?} ends"));
+        self.log_event(|| format!("fault {kind:?} ends"));
         match kind {
             Kind::Kill(_) | Kind::Wipe(_) => self.boot(servers[0]),
             Kind::Freeze(_) => self.fleet.freeze(servers[0], false),
@@ -173,10 +176,10 @@ impl State {
                 self.reconnect(|server| matches!(kind, Kind::Split(_)) || concerned.contains(&server));
             }
             Kind::Lag(..) => self.fleet.servers[servers[0]].lag_ms = 0,
-            Kind::Poison(_) => self.mend(servers[0]),
-            Kind::FreezeLeader => self.seats[operators[0]].gate.thaw(),
+            Kind::Poison(_) => self.repair_applier(servers[0]),
+            Kind::FreezeLeader => self.operators[operators[0]].gate.thaw(),
             Kind::ApiOut => self.api_out = false,
-            Kind::ApiOutForLeader => self.seats[operators[0]].cut_from_api = false,
+            Kind::ApiOutForLeader => self.operators[operators[0]].cut_from_api = false,
             Kind::ApiSlow(_) => self.api_slow_ms = 0,
             Kind::Flaky(_) => self.flaky = 0,
             Kind::WatchesLate(_) => self.watch_late_ms = 0,
@@ -193,19 +196,19 @@ impl State {
 
     pub fn reconnect(&mut self, concerns: impl Fn(usize) -> bool) {
         self.fleet.cut.retain(|(one, other)| !concerns(*one) && !concerns(*other));
-        for seat in &mut self.seats {
-            seat.unheard.retain(|server| !concerns(*server));
-            seat.deaf.retain(|server| !concerns(*server));
-            seat.isolated.retain(|server| !concerns(*server));
+        for operator_state in &mut self.operators {
+            operator_state.requests_dropped.retain(|server| !concerns(*server));
+            operator_state.responses_dropped.retain(|server| !concerns(*server));
+            operator_state.isolated.retain(|server| !concerns(*server));
             // The servers that are still unreachable are no longer a majority.
-            if seat.isolated.len() * 2 <= self.fleet.servers.iter().filter(|server| !server.hidden).count() {
-                seat.isolated.clear();
+            if operator_state.isolated.len() * 2 <= self.fleet.servers.iter().filter(|server| !server.hidden).count() {
+                operator_state.isolated.clear();
             }
         }
-        (0..self.fleet.servers.len()).for_each(|server| self.fleet.hear(server));
+        (0..self.fleet.servers.len()).for_each(|server| self.fleet.schedule_delivery(server));
     }
 
-    pub fn mend(&mut self, server: usize) {
+    pub fn repair_applier(&mut self, server: usize) {
         let found = &mut self.fleet.servers[server];
         found.poisoned = false;
         if found.power != Power::Dead && found.channel.as_ref().is_some_and(|channel| channel.applier_error) {

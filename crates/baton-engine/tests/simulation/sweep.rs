@@ -16,12 +16,12 @@ use super::run::{Outcome, run};
 /// Maximum number of failures that the summary lists.
 const FAILURES_SHOWN: usize = 50;
 /// Number of seeds between two progress messages.
-const TOLD_EACH: u64 = 1000;
+const PROGRESS_INTERVAL: u64 = 1000;
 /// Number of failures after which the remaining seeds are skipped.
 const FAILURES_MAX: usize = 500;
 
 #[derive(Debug, Default)]
-pub struct Swept {
+pub struct Summary {
     pub seeds: u64,
     pub failures: Vec<(u64, String)>,
     pub failovers: usize,
@@ -40,14 +40,14 @@ pub struct Swept {
     took: Duration,
 }
 
-impl Swept {
+impl Summary {
     fn add(&mut self, seed: u64, outcome: Outcome) {
         self.seeds += 1;
         if let Some(failure) = outcome.failure {
             println!("FAILED seed {seed}: {failure}");
             self.failures.push((seed, failure));
         }
-        if self.seeds.is_multiple_of(TOLD_EACH) {
+        if self.seeds.is_multiple_of(PROGRESS_INTERVAL) {
             println!("{} seeds, {} failed", self.seeds, self.failures.len());
         }
         self.failovers += outcome.failovers;
@@ -69,33 +69,33 @@ impl Swept {
     }
 }
 
-pub fn sweep(seeds: RangeInclusive<u64>, threads: usize) -> Swept {
+pub fn sweep(seeds: RangeInclusive<u64>, threads: usize) -> Summary {
     let (next, last) = (AtomicU64::new(*seeds.start()), *seeds.end());
-    let swept = Mutex::new(Swept::default());
+    let summary = Mutex::new(Summary::default());
     let began = Instant::now();
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > last || swept.lock().unwrap().failures.len() >= FAILURES_MAX {
+                    if seed > last || summary.lock().unwrap().failures.len() >= FAILURES_MAX {
                         return;
                     }
                     // A panic in a run counts as a failure of its seed.
                     let outcome = std::panic::catch_unwind(|| run(seed, false))
                         .unwrap_or_else(|_| Outcome { failure: Some("panicked".to_owned()), ..Outcome::default() });
-                    swept.lock().unwrap().add(seed, outcome);
+                    summary.lock().unwrap().add(seed, outcome);
                 }
             });
         }
     });
-    let mut swept = swept.into_inner().unwrap();
-    swept.took = began.elapsed();
-    swept.failures.sort();
-    swept
+    let mut summary = summary.into_inner().unwrap();
+    summary.took = began.elapsed();
+    summary.failures.sort();
+    summary
 }
 
-impl fmt::Display for Swept {
+impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.took.as_secs_f64();
         writeln!(

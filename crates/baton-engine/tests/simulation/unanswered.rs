@@ -34,7 +34,7 @@ impl Fleet {
 impl State {
     /// Simulates clients that search the routed primary for their writes with an unknown outcome. A write that still
     /// waits there for a semi-sync ACK or for the disk counts as neither found nor missing.
-    pub fn look_for_unanswered(&mut self) {
+    pub fn check_unanswered_writes(&mut self) {
         let primary = self.primary();
         let routed = self.routed().filter(|routed| *routed == primary);
         let Some(server) = routed.map(|routed| &self.fleet.servers[routed]).filter(|it| it.readable()) else { return };

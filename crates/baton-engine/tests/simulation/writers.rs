@@ -6,13 +6,13 @@ use super::{fleet::Event, sim::State};
 impl State {
     /// Runs one client request, and schedules the next.
     pub fn client(&mut self) {
-        if self.writers_rest {
+        if self.clients_stopped {
             return;
         }
-        self.says_so();
-        self.idle_is_silent();
+        self.check_outage_is_reported();
+        self.check_idle_writes();
         if self.fleet.semi_sync {
-            self.look_for_unanswered();
+            self.check_unanswered_writes();
         }
         let next_ms = self.random.between(10, 60);
         self.fleet.after(next_ms, Event::Client);

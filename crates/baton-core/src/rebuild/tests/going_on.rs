@@ -4,17 +4,17 @@ use super::*;
 
 /// Returns the progress for the given clone state after applying `change`. The persisted errant set is the server's
 /// initial one.
-fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut World)) -> Course {
-    let mut world = world();
-    change(&mut world);
+fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut Fixture)) -> Course {
+    let mut fixture = fixture();
+    change(&mut fixture);
     let copying = Copying { state: state.to_owned(), session, took_ms: 0, error: "error 1".to_owned() };
-    let primary = world.seen("p").clone();
+    let primary = fixture.seen("p").clone();
     let before = transactions(4, 3);
-    course(&world.seen("x").look, Some(&copying), (&addr("p"), &primary.look), Some(&before))
+    course(&fixture.seen("x").look, Some(&copying), (&addr("p"), &primary.look), Some(&before))
 }
 
-fn copied(world: &mut World) {
-    world.seen("x").look.executed = world.seen("p").look.executed.clone();
+fn complete_clone(fixture: &mut Fixture) {
+    fixture.seen("x").look.executed = fixture.seen("p").look.executed.clone();
 }
 
 #[test]
@@ -25,34 +25,34 @@ fn progress_is_derived_from_the_server_state() {
     }
     // An interrupted clone leaves an empty server, which appears to have no errant transactions.
     for state in ["", "Not Started", "Completed"] {
-        let empty = course_of(state, None, |world| world.seen("x").look.executed = GtidSet::default());
+        let empty = course_of(state, None, |fixture| fixture.seen("x").look.executed = GtidSet::default());
         assert_eq!(empty, Course::Broken("it has no data any more".to_owned()));
     }
     assert_eq!(course_of("", None, |_| {}), Course::Idle);
     assert_eq!(course_of("Not Started", None, |_| {}), Course::Idle);
     assert_eq!(course_of("Completed", None, |_| {}), Course::Idle, "that was an earlier one");
-    assert_eq!(course_of("Completed", None, copied), Course::Join);
-    let joined = course_of("Completed", None, |world| {
-        copied(world);
-        let channel = world.seen("r1").look.channels[0].clone();
-        world.seen("x").look.channels.push(channel);
+    assert_eq!(course_of("Completed", None, complete_clone), Course::Join);
+    let joined = course_of("Completed", None, |fixture| {
+        complete_clone(fixture);
+        let channel = fixture.seen("r1").look.channels[0].clone();
+        fixture.seen("x").look.channels.push(channel);
     });
     assert_eq!(joined, Course::Joined);
-    let stopped = course_of("Completed", None, |world| {
-        copied(world);
-        let mut channel = world.seen("r1").look.channels[0].clone();
+    let stopped = course_of("Completed", None, |fixture| {
+        complete_clone(fixture);
+        let mut channel = fixture.seen("r1").look.channels[0].clone();
         channel.receiver = Receiver::Stopped;
-        world.seen("x").look.channels.push(channel);
+        fixture.seen("x").look.channels.push(channel);
     });
     assert_eq!(stopped, Course::Join);
-    let astray = course_of("Completed", None, |world| {
-        copied(world);
-        let look = &mut world.seen("x").look;
+    let astray = course_of("Completed", None, |fixture| {
+        complete_clone(fixture);
+        let look = &mut fixture.seen("x").look;
         look.executed = look.executed.union(&transactions(9, 1));
     });
     assert_eq!(astray, Course::Astray(transactions(9, 1)));
-    let unknown = course_of("Completed", None, |world| {
-        world.seen("x").look.at = world.seen("x").look.at.plus_ms(1000);
+    let unknown = course_of("Completed", None, |fixture| {
+        fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000);
     });
     assert_eq!(unknown, Course::Unknown);
 }

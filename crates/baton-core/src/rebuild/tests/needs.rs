@@ -5,41 +5,41 @@ use super::*;
 /// Baton makes neither the recipient nor the donor writable to install the plugin.
 #[test]
 fn clone_plugin_must_be_loaded() {
-    let told = refusal(|world| world.seen("x").facts.plugin = false);
-    assert!(told.starts_with("unfit: x:3306 has not loaded the plugin clone: set plugin-load-add"), "{told}");
-    assert_eq!(donor(|world| world.seen("r1").facts.plugin = false).0, "r2:3306");
-    let told = refusal(|world| {
+    let message = refusal(|fixture| fixture.seen("x").facts.plugin = false);
+    assert!(message.starts_with("unfit: x:3306 has not loaded the plugin clone: set plugin-load-add"), "{message}");
+    assert_eq!(donor(|fixture| fixture.seen("r1").facts.plugin = false).0, "r2:3306");
+    let message = refusal(|fixture| {
         for name in ["p", "r1", "r2"] {
-            world.seen(name).facts.plugin = false;
+            fixture.seen(name).facts.plugin = false;
         }
     });
-    assert!(told.starts_with("unfit: p:3306 has not loaded the plugin clone"), "{told}");
-    assert!(told.contains("INSTALL PLUGIN clone SONAME 'mysql_clone.so'"), "{told}");
+    assert!(message.starts_with("unfit: p:3306 has not loaded the plugin clone"), "{message}");
+    assert!(message.contains("INSTALL PLUGIN clone SONAME 'mysql_clone.so'"), "{message}");
 }
 
 /// The server may have accepted writes after it was replaced and become read-only again, which leaves no other
 /// evidence.
 #[test]
 fn server_that_may_have_confirmed_commits_is_not_rebuilt() {
-    let told = refusal(|world| world.seen("x").facts.closed_since_start = false);
-    assert!(told.starts_with("doubt: its own configuration does not prove that it refused writes"), "{told}");
+    let message = refusal(|fixture| fixture.seen("x").facts.closed_since_start = false);
+    assert!(message.starts_with("doubt: its own configuration does not prove that it refused writes"), "{message}");
     // The server has replicated from the new primary since the failover.
-    let told = refusal(|world| world.promoted = transactions(1, 1));
-    assert!(told.starts_with("doubt: it has got transactions since it was replaced"), "{told}");
-    let told = refusal(|world| world.seen("x").facts.stopped = true);
-    assert!(told.starts_with("doubt: it was asked to stop"), "{told}");
+    let message = refusal(|fixture| fixture.promoted = transactions(1, 1));
+    assert!(message.starts_with("doubt: it has got transactions since it was replaced"), "{message}");
+    let message = refusal(|fixture| fixture.seen("x").facts.stopped = true);
+    assert!(message.starts_with("doubt: it was asked to stop"), "{message}");
 }
 
 #[test]
 fn cloning_the_primary_requires_a_replication_account() {
-    let alone = |world: &mut World| world.looks.retain(|one, _| *one == addr("p") || *one == addr("x"));
+    let alone = |fixture: &mut Fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x"));
     assert_eq!(donor(alone).0, "p:3306");
-    let told = refusal(|world| {
-        alone(world);
-        world.account = false;
+    let message = refusal(|fixture| {
+        alone(fixture);
+        fixture.account = false;
     });
     let reason = "no replica can be copied (there is none), and a copy of the primary needs an account to replicate with: \
                   replication-username in the Secret, or one that a replica shows";
-    assert_eq!(told, reason);
-    assert_eq!(donor(|world| world.account = false).0, "r1:3306", "a replica's channel is copied with it");
+    assert_eq!(message, reason);
+    assert_eq!(donor(|fixture| fixture.account = false).0, "r1:3306", "a replica's channel is copied with it");
 }
