@@ -1,7 +1,8 @@
 #!/bin/bash
-# Runs seeds of the simulation on all cores (or BATON_JOBS), optimised, and says how many a second, what they came to
-# and which failed: dev/simulate.sh [SEEDS [FIRST_SEED]]. Without FIRST_SEED some of each kind (crates/baton-engine/tests/simulation/scenario.rs).
-# The first failure is shown with all that happened in it. The build takes three minutes.
+# Usage: dev/simulate.sh [SEEDS [FIRST_SEED]]
+# Runs an optimized build of the simulation on all cores (or BATON_JOBS), and prints the rate, a summary and the failed
+# seeds, with the whole log of the first failure. Without FIRST_SEED, it takes seeds from each range in
+# crates/baton-engine/tests/simulation/scenario.rs. The build takes three minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -23,7 +24,7 @@ if [ -n "$first" ]; then
   exit
 fi
 failed=0
-# First seed of a kind, and its share of a hundred. Those first in which most goes wrong.
+# The first seed of each range, and its share in percent. The ranges that fail most often come first.
 for kind in 150000000:5 140000000:10 120000000:5 130000000:5 110000000:5 100000000:5 60000000:10 50000000:10 40000000:5 30000000:5 20000000:10 \
   10000000:10 140000:10 1:5; do
   share=$((seeds * ${kind#*:} / 100))

@@ -199,11 +199,14 @@ pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
     let recipient = probe_of(inputs, &entry.server)?;
     check_read_only(inputs, recipient)?;
     let promoted = check_identity(inputs, recipient)?;
-    let errant =
-        extra(&recipient.look, &primary.look).ok_or_else(|| waits("the servers were not looked at in order"))?;
-    let exported = entry.extra.as_ref().ok_or_else(|| waits("its transactions may become more"))?;
+    let errant = extra(&recipient.look, &primary.look)
+        .ok_or_else(|| waits(format!("the primary was not probed after {}; retrying", entry.server)))?;
+    let exported = entry
+        .extra
+        .as_ref()
+        .ok_or_else(|| waits(format!("the errant transactions on {} may still grow", entry.server)))?;
     if errant != *exported || errant.is_empty() {
-        return Err(waits("what it has alone is not what is saved: it has become more, or less"));
+        return Err(waits(format!("the errant transactions on {} differ from the exported set", entry.server)));
     }
     check_relay_log(recipient, primary)?;
     if !promoted.contains(&recipient.look.executed.subtract(&errant)) {
@@ -216,7 +219,7 @@ pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
     check_privileges(&entry.server, &recipient.facts, &RECIPIENT_RIGHTS, true)?;
     if inputs.verify && !recipient.facts.checks_certificates {
         return Err(Refusal::Unfit(format!(
-            "{} has no certificates to check the other server with, as spec.tls demands: set ssl_ca there",
+            "spec.tls requires verifying the donor's certificate, but {} has no CA; set ssl_ca on it",
             entry.server
         )));
     }
@@ -236,29 +239,37 @@ pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
 /// # Errors
 /// [`Refusal::Waits`] with the first precondition that fails.
 pub fn wanted(inputs: &Scene<'_>) -> Result<(), Refusal> {
-    let (policy, entry) = (inputs.policy, inputs.one);
+    let (policy, entry, server) = (inputs.policy, inputs.one, &inputs.one.server);
     let reason = match () {
-        () if !policy.failover.rebuild => "failover.rebuild is Never".to_owned(),
-        () if policy.failover.old_primary != OldPrimary::Rejoin => "failover.oldPrimary is not Rejoin".to_owned(),
-        () if policy.paused => "the cluster is paused".to_owned(),
-        () if policy.maintenance.contains(&entry.server) => "it is under maintenance".to_owned(),
+        () if !policy.failover.rebuild => "spec.failover.rebuild is Never".to_owned(),
+        () if policy.failover.old_primary != OldPrimary::Rejoin => {
+            "a rebuild requires spec.failover.oldPrimary: Rejoin".to_owned()
+        }
+        () if policy.paused => "the cluster is paused (spec.paused)".to_owned(),
+        () if policy.maintenance.contains(&entry.server) => format!("{server} is under maintenance"),
         () if entry.acknowledged == Acknowledged::Possible || entry.record.is_none() => {
             format!(
-                "a person decides, because clients may have been told that its transactions are committed: {}",
+                "review and rebuild {server} manually, because its errant transactions may be confirmed writes: {}",
                 entry.reason
             )
         }
         () if entry.version.flavor == Flavor::MariaDb => {
-            "MariaDB cannot copy a server: follow the instructions".to_owned()
+            format!("MariaDB has no CLONE; rebuild {server} manually (see status.quarantined[].instructions)")
         }
-        () if !entry.version.has_clone() => "it is older than MySQL 8.0.17: follow the instructions".to_owned(),
-        () if entry.extra.is_none() => "its transactions may become more".to_owned(),
+        () if !entry.version.has_clone() => format!(
+            "MySQL before 8.0.17 has no CLONE; rebuild {server} manually (see status.quarantined[].instructions)"
+        ),
+        () if entry.extra.is_none() => format!("the errant transactions on {server} may still grow"),
         () if inputs.rebuilt => {
-            "a person decides, because it was overwritten, or was to be, since that failover already".to_owned()
+            format!("a rebuild of {server} was already attempted after this failover; rebuild it manually")
         }
-        () if let Some(open) = inputs.open => format!("a failover is under way or asked for: {open}"),
-        () if !inputs.saved && holds(Rule::SavedFirst) => "what it has alone is not saved yet: see export".to_owned(),
-        () if inputs.ackers.contains(&entry.server) => "it is written down as one that may acknowledge".to_owned(),
+        () if let Some(open) = inputs.open => format!("recovery {open} is running or requested"),
+        () if !inputs.saved && holds(Rule::SavedFirst) => {
+            format!("the errant transactions on {server} are not exported yet; see status.quarantined[].export")
+        }
+        () if inputs.ackers.contains(&entry.server) => {
+            format!("{server} is still listed as a semi-sync replica in status.semiSync")
+        }
         () => return Ok(()),
     };
     Err(Refusal::Waits(reason))
@@ -267,56 +278,60 @@ pub fn wanted(inputs: &Scene<'_>) -> Result<(), Refusal> {
 fn probe_of<'a>(inputs: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal> {
     match inputs.looks.get(addr) {
         Some(Ok(seen)) => Ok(seen),
-        Some(Err(reason)) => Err(waits(format!("{addr} cannot be looked at: {reason}"))),
-        None => Err(waits(format!("{addr} is not looked at"))),
+        Some(Err(reason)) => Err(waits(format!("failed to probe {addr}: {reason}"))),
+        None => Err(waits(format!("{addr} has not been probed"))),
     }
 }
 
 /// Returns the primary, provided that it provably accepts and can commit writes.
 fn primary<'a>(inputs: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal> {
-    let Some((addr, writable)) = inputs.primary else { return Err(waits("no primary is known")) };
+    let Some((addr, writable)) = inputs.primary else { return Err(waits("the primary is unknown")) };
     if *addr == inputs.one.server {
-        return Err(waits("it is the primary"));
+        return Err(waits(format!("{addr} is the primary, which is never rebuilt")));
     }
     if inputs.policy.maintenance.contains(addr) {
         return Err(waits(format!("the primary {addr} is under maintenance")));
     }
     let seen = probe_of(inputs, addr)?;
     if !writable || !seen.look.settings.writable() || !seen.look.channels.is_empty() {
-        return Err(waits(format!("the primary {addr} does not accept writes")));
+        return Err(waits(format!("the primary {addr} is not writable, or is itself a replica")));
     }
     let waiting = seen.look.semi_sync.source.as_ref().filter(|source| source.enabled);
     if waiting.is_some_and(|source| source.clients < source.wait_count) {
-        return Err(waits(format!("too few replicas acknowledge what the primary {addr} writes")));
+        return Err(waits(format!("the primary {addr} has too few semi-sync replicas to commit")));
     }
     Ok((addr, seen))
 }
 
 /// Refusal message for a server that may have confirmed commits after it was replaced.
-const MAYBE_WRITABLE: &str = "its own configuration does not prove that it refused writes (super_read_only) since it started: \
-                        clients may have been told after it was replaced that their transactions are committed";
+const MAYBE_WRITABLE: &str = "super_read_only on the old primary was off at startup or has been set at runtime, \
+     so the server may have confirmed writes after the failover";
 
-const REJOINED: &str = "it has got transactions since it was replaced: what it has alone may be from then, and clients may have \
-                        been told that it is committed";
+const REJOINED: &str = "the old primary has gained transactions since the failover, so its errant transactions \
+     may be newer, confirmed writes";
 
 const CLEAN_SHUTDOWN: &str =
-    "it was asked to stop, not killed: MySQL tells clients whose commits wait then that they are committed";
+    "the old primary may have shut down cleanly, which confirms commits that still wait for a semi-sync ACK";
 
 /// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
 /// checks that its version is unchanged and its binary log is unfiltered.
 fn check_read_only(inputs: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
-    let probe = &recipient.look;
+    let (server, probe) = (&inputs.one.server, &recipient.look);
     let commits_wait = probe.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
     let applies = probe.channels.iter().any(|channel| channel.applier_running);
     match () {
-        () if probe.identity.version != inputs.one.version => Err(waits("it is another version than before")),
-        () if !probe.settings.read_only || !probe.settings.super_read_only => Err(waits("it is not super_read_only")),
+        () if probe.identity.version != inputs.one.version => {
+            Err(waits(format!("the MySQL version of {server} has changed")))
+        }
+        () if !probe.settings.read_only || !probe.settings.super_read_only => {
+            Err(waits(format!("super_read_only is off on {server}")))
+        }
         () if !recipient.facts.closed_since_start => Err(Refusal::Doubt(MAYBE_WRITABLE.to_owned())),
-        () if recipient.facts.binlog_filtered => Err(waits(
-            "its binary log leaves out databases (binlog-do-db, binlog-ignore-db): what is not in it is not saved",
-        )),
-        () if commits_wait => Err(waits("sessions wait there for replicas to acknowledge")),
-        () if applies => Err(waits("it replicates")),
+        () if recipient.facts.binlog_filtered => Err(waits(format!(
+            "{server} filters its binary log (binlog-do-db, binlog-ignore-db), so the export may be incomplete"
+        ))),
+        () if commits_wait => Err(waits(format!("commits on {server} still wait for semi-sync ACKs"))),
+        () if applies => Err(waits(format!("the applier thread is running on {server}"))),
         () => Ok(()),
     }
 }
@@ -324,24 +339,24 @@ fn check_read_only(inputs: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> 
 /// Checks that the recipient is the server that the failover replaced, has no replicas, and is not known under a second
 /// address. Returns the new primary's GTID set at its promotion.
 fn check_identity<'a>(inputs: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusal> {
-    let uuid = &recipient.look.identity.uuid;
+    let (server, uuid) = (&inputs.one.server, &recipient.look.identity.uuid);
     let replaced = inputs.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
     let Some((_, promoted)) = replaced else {
-        return Err(waits("the record of the failover does not say that it is the server which was replaced"));
+        return Err(waits(format!("the MysqlFailover does not identify {server} (by server_uuid) as the old primary")));
     };
     if let Some(replica) = recipient.look.downstream.first() {
-        return Err(waits(format!("{} replicates from it, or reads its binary logs", replica.host)));
+        return Err(waits(format!("{} replicates from {server} or reads its binary logs", replica.host)));
     }
     for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| **addr != inputs.one.server) {
         let Ok(seen) = probe else { continue };
         if seen.look.identity.uuid == *uuid {
-            return Err(waits(format!("{addr} is the same server")));
+            return Err(waits(format!("{addr} has the same server_uuid as the server to rebuild")));
         }
         let from = |channel: &super::observation::Channel| {
             channel.source.as_ref() == Some(&inputs.one.server) || channel.source_uuid.as_ref() == Some(uuid)
         };
         if seen.look.channels.iter().any(from) {
-            return Err(waits(format!("{addr} replicates from it")));
+            return Err(waits(format!("{addr} replicates from {server}")));
         }
     }
     Ok(promoted)
@@ -352,7 +367,7 @@ fn check_identity<'a>(inputs: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSe
 fn check_relay_log(recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
     let known = recipient.look.executed.union(&primary.look.executed);
     let lost = recipient.look.channels.iter().any(|channel| !known.contains(&channel.received));
-    if lost { Err(waits("it has received transactions that nobody else is known to have")) } else { Ok(()) }
+    if lost { Err(waits("the old primary's relay log has transactions that the primary lacks")) } else { Ok(()) }
 }
 
 /// Checks that the clone plugin is loaded. Baton never installs it, because `INSTALL PLUGIN` needs a writable server.
@@ -361,13 +376,13 @@ fn check_plugin(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::Unfit(format!(
-        "{addr} has not loaded the plugin clone: set plugin-load-add = mysql_clone.so in its configuration and restart \
-         it (or, on a server that accepts writes: INSTALL PLUGIN clone SONAME 'mysql_clone.so')"
+        "the clone plugin is not loaded on {addr}; set plugin-load-add = mysql_clone.so and restart it, or on a \
+         writable server run INSTALL PLUGIN clone SONAME 'mysql_clone.so'"
     )))
 }
 
-/// Checks the privileges of Baton's account. The refusal includes the `GRANT` statement to run. `detached` means that the
-/// server no longer replicates from the primary, so a `GRANT` there would not reach it.
+/// Checks the privileges of Baton's account. The refusal includes the `GRANT` statement to run. `detached` means that
+/// the server no longer replicates from the primary, so a `GRANT` there would not reach it.
 fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached: bool) -> Result<(), Refusal> {
     let missing: Vec<_> = rights.iter().filter(|right| !facts.rights.contains(**right)).copied().collect();
     if missing.is_empty() {
@@ -376,13 +391,13 @@ fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached:
     let grant = format!("GRANT {} ON *.* TO {}", missing.join(", "), facts.account);
     let how = if detached {
         format!(
-            "{grant} on all servers, before the failover; it gets nothing from the primary any more and must not be \
-             opened: rebuild it by hand"
+            "rebuild it manually, because it no longer replicates and must stay read-only; next time, run \
+             {grant} on all servers before the failover"
         )
     } else {
-        format!("{grant}; on the primary, from where it gets there")
+        format!("run {grant} on the primary")
     };
-    Err(Refusal::Unfit(format!("Baton's account lacks rights on {addr}: {how}")))
+    Err(Refusal::Unfit(format!("Baton's account lacks privileges on {addr}; {how}")))
 }
 
 #[cfg(test)]

@@ -98,15 +98,20 @@ impl RebuildPort for Rebuilds {
     async fn check_export(&self, desired: &Arc<Desired>, entry: &Quarantined) -> Result<(), String> {
         let settings = desired.export.as_ref();
         let export = settings.and_then(|settings| Export::of(&self.key, &desired.uid, settings, entry));
-        let (settings, export) = settings.zip(export).ok_or("failover.export is not set")?;
-        let jobs =
-            self.shared.jobs.as_ref().ok_or("the operator has no image for Jobs: it cannot know what is saved")?;
+        let (settings, export) = settings
+            .zip(export)
+            .ok_or("a rebuild requires an export of the errant transactions; set spec.failover.export")?;
+        let jobs = self
+            .shared
+            .jobs
+            .as_ref()
+            .ok_or("cannot verify the export because Jobs are disabled; set the chart value jobs.enabled=true")?;
         let (jobs, job) = (Jobs::new(&self.shared.client, jobs.setup.clone()), &export.job);
         match jobs.ensure(&export.task(&self.key, &desired.uid, settings, entry)).await {
             Ok(Outcome::Succeeded) => Ok(()),
-            Ok(Outcome::Failed(reason)) => Err(format!("Job {job} cannot find what it saved: {reason}")),
-            Ok(_) => Err(format!("Job {job} looks whether all is saved")),
-            Err(error) => Err(format!("Job {job}: {error}")),
+            Ok(Outcome::Failed(reason)) => Err(format!("Job {job} failed to verify the export: {reason}")),
+            Ok(_) => Err(format!("waiting for Job {job} to verify the export")),
+            Err(error) => Err(format!("failed to read or create export Job {job}: {error}")),
         }
     }
 

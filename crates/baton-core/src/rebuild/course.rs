@@ -58,11 +58,13 @@ pub fn course(
         return Course::Copying(session);
     }
     let error = copying.map(|copying| copying.error.as_str()).filter(|error| !error.is_empty());
-    let broken = || Course::Broken(error.unwrap_or("it was broken off").to_owned());
+    let broken = || Course::Broken(error.unwrap_or("the clone was interrupted").to_owned());
     let Some(errant) = extra(seen, primary) else { return Course::Unknown };
     match state {
         "Failed" | "In Progress" => broken(),
-        _ if seen.executed.is_empty() => Course::Broken("it has no data any more".to_owned()),
+        _ if seen.executed.is_empty() => Course::Broken(
+            "the server is empty (gtid_executed is empty), probably after an interrupted clone".to_owned(),
+        ),
         // The `Completed` state may belong to an earlier clone.
         "Completed" if !errant.is_empty() => match before {
             Some(before) if errant == *before => Course::Idle,

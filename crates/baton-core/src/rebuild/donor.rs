@@ -34,7 +34,7 @@ pub(super) fn choose<'a>(
                 },
                 Err(reason) => waits(reason),
             },
-            Err(reason) => waits(format!("it cannot be looked at: {reason}")),
+            Err(reason) => waits(format!("probe failed: {reason}")),
         };
         reasons.push((addr, obstacle));
     }
@@ -46,17 +46,17 @@ pub(super) fn choose<'a>(
         Refusal::Waits(reason) | Refusal::Unfit(reason) | Refusal::Doubt(reason) => format!("{addr}: {reason}"),
     };
     let obstacles: Vec<_> = reasons.iter().map(describe).collect();
-    let none = if obstacles.is_empty() { "there is none".to_owned() } else { obstacles.join("; ") };
+    let none = if obstacles.is_empty() { "the cluster has no other replica".to_owned() } else { obstacles.join("; ") };
     // A clone of the primary has no replication channel, and so no stored account to replicate with.
     if !inputs.account {
         return Err(waits(format!(
-            "no replica can be copied ({none}), and a copy of the primary needs an account to replicate with: \
-             replication-username in the Secret, or one that a replica shows"
+            "no replica can be the donor ({none}), and a clone of the primary needs a replication account; set \
+             replication-username in the credentials Secret"
         )));
     }
     // A privilege that is missing on the replicas is missing on the primary too, so this check reports it first.
     check_compatibility(primary_addr, primary, recipient, primary)?;
-    Ok((primary_addr, format!("it is copied from the primary, because no replica can be copied: {none}")))
+    Ok((primary_addr, format!("cloning the primary, because no replica can be the donor: {none}")))
 }
 
 /// Checks that a server is a healthy, unfiltered, direct replica of the primary without errant transactions. Returns
@@ -71,20 +71,22 @@ fn check_replica(
     if let Some(reason) = inputs.policy.rests(addr) {
         return Err(reason.to_owned());
     }
-    let [channel] = probe.channels.as_slice() else { return Err("it does not have one source".to_owned()) };
+    let [channel] = probe.channels.as_slice() else { return Err("not exactly one replication channel".to_owned()) };
     let follows =
         channel.source.as_ref() == Some(primary_addr) || channel.source_uuid.as_deref() == Some(uuid(primary));
     let reason = match () {
-        () if probe.identity.uuid == uuid(primary) => "it is the primary",
-        () if !follows || channel.source_uuid.as_deref() != Some(uuid(primary)) => "it does not follow the primary",
-        () if !probe.outside.channels.is_empty() => "it has a channel from outside the cluster",
-        () if !runs(channel) => "it does not replicate",
-        () if !channel.auto_position => "it does not replicate by GTID",
-        () if channel.filtered => "its replication is filtered",
-        () if channel.delay_s > 0 => "its replication is delayed",
-        () if !probe.settings.read_only => "it accepts writes",
-        () if !extra(probe, &primary.look).is_some_and(|errant| errant.is_empty()) => "it has transactions of its own",
-        () if lags(channel) => "it lags",
+        () if probe.identity.uuid == uuid(primary) => "same server_uuid as the primary",
+        () if !follows || channel.source_uuid.as_deref() != Some(uuid(primary)) => {
+            "not a direct replica of the primary"
+        }
+        () if !probe.outside.channels.is_empty() => "replication channel from outside the cluster",
+        () if !runs(channel) => "receiver thread or applier thread is not running",
+        () if !channel.auto_position => "GTID auto-positioning is off",
+        () if channel.filtered => "replication is filtered",
+        () if channel.delay_s > 0 => "replication is delayed",
+        () if !probe.settings.read_only => "read_only is off",
+        () if !extra(probe, &primary.look).is_some_and(|errant| errant.is_empty()) => "errant transactions",
+        () if lags(channel) => "replication lag is unknown or too high",
         () => return Ok(channel.seconds_behind.unwrap_or_default()),
     };
     Err(reason.to_owned())
@@ -106,30 +108,27 @@ fn lags(channel: &Channel) -> bool {
 fn check_compatibility(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
     let (probe, version) = (&donor.look, recipient.look.identity.version);
     if addr.host().contains(':') {
-        return Err(waits(format!("{addr} is an IPv6 address, which CLONE does not take")));
+        return Err(waits(format!("{addr} is an IPv6 address, which CLONE does not support")));
     }
     if probe.identity.uuid == recipient.look.identity.uuid {
-        return Err(waits(format!("{addr} is the same server")));
+        return Err(waits(format!("{addr} has the same server_uuid as the server to rebuild")));
     }
     if !can_clone(probe.identity.version, version) {
-        return Err(waits(format!(
-            "{addr} is MySQL {}, and its data is of no use for {version}",
-            probe.identity.version
-        )));
+        return Err(waits(format!("cannot clone {addr} (MySQL {}) to MySQL {version}", probe.identity.version)));
     }
     if donor.facts.blocks_ddl {
-        return Err(waits(format!("{addr} refuses changes of tables while it is copied (clone_block_ddl)")));
+        return Err(waits(format!("{addr} would block DDL during the clone; set clone_block_ddl = OFF")));
     }
     if let Some(what) = differs(&donor.facts, &recipient.facts) {
-        return Err(waits(format!("{what} is another on {addr}")));
+        return Err(waits(format!("{what} differs between {addr} and the server to rebuild")));
     }
     if let Some(table) = &donor.facts.foreign {
         return Err(Refusal::Unfit(format!(
-            "{addr} has tables that CLONE does not copy, such as {table}: it copies InnoDB alone"
+            "{addr} has non-InnoDB tables such as {table}, which CLONE leaves empty; convert them to InnoDB"
         )));
     }
     if !primary_has_binlogs(probe, &primary.look) {
-        return Err(waits(format!("the primary lacks binary logs that a copy of {addr} would need")));
+        return Err(waits(format!("the primary has purged binary logs that a clone of {addr} would need")));
     }
     check_plugin(addr, &donor.facts)?;
     check_privileges(addr, &donor.facts, &DONOR_RIGHTS, false)

@@ -144,35 +144,42 @@ fn old_primary_is_rebuilt_if_all_preconditions_hold() {
 #[test]
 fn rebuild_is_refused_if_disabled_or_not_provably_safe() {
     let cases: [(&str, Change); 13] = [
-        ("failover.rebuild is Never", |fixture| fixture.policy.failover.rebuild = false),
-        ("failover.oldPrimary is not Rejoin", |fixture| fixture.policy.failover.old_primary = OldPrimary::Fence),
-        ("the cluster is paused", |fixture| fixture.policy.paused = true),
-        ("it is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("x")))),
+        ("spec.failover.rebuild is Never", |fixture| fixture.policy.failover.rebuild = false),
+        ("a rebuild requires spec.failover.oldPrimary: Rejoin", |fixture| {
+            fixture.policy.failover.old_primary = OldPrimary::Fence
+        }),
+        ("the cluster is paused (spec.paused)", |fixture| fixture.policy.paused = true),
+        ("x:3306 is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("x")))),
         (
-            "a person decides, because clients may have been told that its transactions are committed: because",
+            "review and rebuild x:3306 manually, because its errant transactions may be confirmed writes: because",
             |fixture| {
                 fixture.one.acknowledged = Acknowledged::Possible;
             },
         ),
         (
-            "a person decides, because clients may have been told that its transactions are committed: because",
+            "review and rebuild x:3306 manually, because its errant transactions may be confirmed writes: because",
             |fixture| {
                 fixture.one.record = None;
             },
         ),
-        ("MariaDB cannot copy a server: follow the instructions", |fixture| {
+        ("MariaDB has no CLONE; rebuild x:3306 manually (see status.quarantined[].instructions)", |fixture| {
             fixture.one.version = "10.11.6-MariaDB".parse().unwrap();
         }),
-        ("it is older than MySQL 8.0.17: follow the instructions", |fixture| {
-            fixture.one.version = "8.0.16".parse().unwrap()
-        }),
-        ("its transactions may become more", |fixture| fixture.one.extra = None),
-        ("a person decides, because it was overwritten, or was to be, since that failover already", |fixture| {
+        (
+            "MySQL before 8.0.17 has no CLONE; rebuild x:3306 manually (see status.quarantined[].instructions)",
+            |fixture| fixture.one.version = "8.0.16".parse().unwrap(),
+        ),
+        ("the errant transactions on x:3306 may still grow", |fixture| fixture.one.extra = None),
+        ("a rebuild of x:3306 was already attempted after this failover; rebuild it manually", |fixture| {
             fixture.rebuilt = true;
         }),
-        ("a failover is under way or asked for: shop-8", |fixture| fixture.open = Some("shop-8".to_owned())),
-        ("what it has alone is not saved yet: see export", |fixture| fixture.saved = false),
-        ("it is written down as one that may acknowledge", |fixture| assert!(fixture.ackers.insert(addr("x")))),
+        ("recovery shop-8 is running or requested", |fixture| fixture.open = Some("shop-8".to_owned())),
+        ("the errant transactions on x:3306 are not exported yet; see status.quarantined[].export", |fixture| {
+            fixture.saved = false
+        }),
+        ("x:3306 is still listed as a semi-sync replica in status.semiSync", |fixture| {
+            assert!(fixture.ackers.insert(addr("x")))
+        }),
     ];
     for (reason, change) in cases {
         assert_eq!(refusal(change), reason);
@@ -182,18 +189,20 @@ fn rebuild_is_refused_if_disabled_or_not_provably_safe() {
 #[test]
 fn rebuild_requires_a_writable_primary() {
     let cases: [(&str, Change); 9] = [
-        ("no primary is known", |fixture| fixture.primary = None),
-        ("it is the primary", |fixture| fixture.primary = Some(addr("x"))),
+        ("the primary is unknown", |fixture| fixture.primary = None),
+        ("x:3306 is the primary, which is never rebuilt", |fixture| fixture.primary = Some(addr("x"))),
         ("the primary p:3306 is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("p")))),
-        ("p:3306 cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("p"), Err("gone".to_owned())))),
-        ("p:3306 is not looked at", |fixture| drop(fixture.looks.remove(&addr("p")))),
-        ("the primary p:3306 does not accept writes", |fixture| fixture.writable = false),
-        ("the primary p:3306 does not accept writes", |fixture| fixture.seen("p").look.settings.read_only = true),
-        ("the primary p:3306 does not accept writes", |fixture| {
+        ("failed to probe p:3306: gone", |fixture| drop(fixture.looks.insert(addr("p"), Err("gone".to_owned())))),
+        ("p:3306 has not been probed", |fixture| drop(fixture.looks.remove(&addr("p")))),
+        ("the primary p:3306 is not writable, or is itself a replica", |fixture| fixture.writable = false),
+        ("the primary p:3306 is not writable, or is itself a replica", |fixture| {
+            fixture.seen("p").look.settings.read_only = true
+        }),
+        ("the primary p:3306 is not writable, or is itself a replica", |fixture| {
             let channel = fixture.seen("r1").look.channels[0].clone();
             fixture.seen("p").look.channels.push(channel);
         }),
-        ("too few replicas acknowledge what the primary p:3306 writes", |fixture| {
+        ("the primary p:3306 has too few semi-sync replicas to commit", |fixture| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
@@ -208,40 +217,44 @@ fn rebuild_requires_a_writable_primary() {
 #[test]
 fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
     let cases: [(&str, Change); 14] = [
-        ("x:3306 cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("x"), Err("gone".to_owned())))),
-        ("it is another version than before", |fixture| {
+        ("failed to probe x:3306: gone", |fixture| drop(fixture.looks.insert(addr("x"), Err("gone".to_owned())))),
+        ("the MySQL version of x:3306 has changed", |fixture| {
             fixture.seen("x").look.identity.version = "9.7.5".parse().unwrap();
         }),
-        ("it is not super_read_only", |fixture| fixture.seen("x").look.settings.super_read_only = false),
-        ("it is not super_read_only", |fixture| fixture.seen("x").look.settings.read_only = false),
+        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").look.settings.super_read_only = false),
+        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").look.settings.read_only = false),
         (
-            "its binary log leaves out databases (binlog-do-db, binlog-ignore-db): what is not in it is not saved",
+            "x:3306 filters its binary log (binlog-do-db, binlog-ignore-db), so the export may be incomplete",
             |fixture| fixture.seen("x").facts.binlog_filtered = true,
         ),
-        ("sessions wait there for replicas to acknowledge", |fixture| {
+        ("commits on x:3306 still wait for semi-sync ACKs", |fixture| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
             fixture.seen("x").look.semi_sync.source = Some(SemiSyncSource { waiting: 1, ..source });
         }),
-        ("it replicates", |fixture| {
+        ("the applier thread is running on x:3306", |fixture| {
             let channel = fixture.seen("r1").look.channels[0].clone();
             fixture.seen("x").look.channels.push(channel);
         }),
-        ("db-9 replicates from it, or reads its binary logs", |fixture| {
+        ("db-9 replicates from x:3306 or reads its binary logs", |fixture| {
             let replica = Downstream { host: "db-9".to_owned(), port: None, server_id: None, uuid: None };
             fixture.seen("x").look.downstream.push(replica);
         }),
-        ("r2:3306 replicates from it", |fixture| fixture.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
-        ("r2:3306 replicates from it", |fixture| fixture.seen("r2").look.channels[0].source = Some(addr("x"))),
+        ("r2:3306 replicates from x:3306", |fixture| fixture.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
+        ("r2:3306 replicates from x:3306", |fixture| fixture.seen("r2").look.channels[0].source = Some(addr("x"))),
         // The recipient is also known under a second address.
-        ("p:3306 is the same server", |fixture| fixture.seen("p").look.identity.uuid = uuid(4)),
-        ("r1:3306 is the same server", |fixture| fixture.seen("r1").look.identity.uuid = uuid(4)),
-        ("what it has alone is not what is saved: it has become more, or less", |fixture| {
+        ("p:3306 has the same server_uuid as the server to rebuild", |fixture| {
+            fixture.seen("p").look.identity.uuid = uuid(4)
+        }),
+        ("r1:3306 has the same server_uuid as the server to rebuild", |fixture| {
+            fixture.seen("r1").look.identity.uuid = uuid(4)
+        }),
+        ("the errant transactions on x:3306 differ from the exported set", |fixture| {
             let look = &mut fixture.seen("x").look;
             look.executed = look.executed.union(&transactions(4, 4));
         }),
-        ("what it has alone is not what is saved: it has become more, or less", |fixture| {
+        ("the errant transactions on x:3306 differ from the exported set", |fixture| {
             let look = &mut fixture.seen("p").look;
             look.executed = look.executed.union(&transactions(4, 1));
         }),
@@ -254,29 +267,32 @@ fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
         (channel.receiver, channel.applier_running, channel.received) = (Receiver::Stopped, false, transactions(9, 5));
         fixture.seen("x").look.channels.push(channel);
     });
-    assert_eq!(received, "it has received transactions that nobody else is known to have");
+    assert_eq!(received, "the old primary's relay log has transactions that the primary lacks");
     for replaced in [None, Some(uuid(5))] {
         let message = refusal(|fixture| fixture.replaced = replaced);
-        assert_eq!(message, "the record of the failover does not say that it is the server which was replaced");
+        assert_eq!(message, "the MysqlFailover does not identify x:3306 (by server_uuid) as the old primary");
     }
     let order = refusal(|fixture| fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000));
-    assert_eq!(order, "the servers were not looked at in order");
+    assert_eq!(order, "the primary was not probed after x:3306; retrying");
 }
 
 #[test]
 fn missing_privileges_and_certificates_are_reported() {
     let message = refusal(|fixture| assert!(fixture.seen("x").facts.rights.remove("CLONE_ADMIN")));
-    assert!(message.starts_with("unfit: Baton's account lacks rights on x:3306: GRANT"), "{message}");
+    assert!(message.starts_with("unfit: Baton's account lacks privileges on x:3306; rebuild it manually"), "{message}");
     assert!(message.contains("GRANT CLONE_ADMIN ON *.* TO 'baton'@'%'"), "{message}");
     let message = refusal(|fixture| {
         for name in ["p", "r1", "r2"] {
             fixture.seen(name).facts.rights.clear();
         }
     });
-    let grant = "unfit: Baton's account lacks rights on p:3306: GRANT BACKUP_ADMIN ON *.* TO 'baton'@'%'";
+    let grant = "unfit: Baton's account lacks privileges on p:3306; run GRANT BACKUP_ADMIN ON *.* TO 'baton'@'%'";
     assert!(message.starts_with(grant), "{message}");
     let message = refusal(|fixture| fixture.verify = true);
-    assert!(message.starts_with("unfit: x:3306 has no certificates"), "{message}");
+    assert!(
+        message.starts_with("unfit: spec.tls requires verifying the donor's certificate, but x:3306 has no CA"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -285,29 +301,35 @@ fn donor_is_a_current_replica_without_errant_transactions() {
     assert_eq!(
         donor(|fixture| assert!(fixture.ackers.insert(addr("r1")))).0,
         "r2:3306",
-        "who acknowledges has enough to do"
+        "a replica that sends no semi-sync ACKs is preferred"
     );
     let changes: [(&str, Change); 14] = [
-        ("it cannot be looked at: gone", |fixture| drop(fixture.looks.insert(addr("r1"), Err("gone".to_owned())))),
+        ("probe failed: gone", |fixture| drop(fixture.looks.insert(addr("r1"), Err("gone".to_owned())))),
         ("it is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
         ("it is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
-        ("it does not have one source", |fixture| fixture.seen("r1").look.channels.clear()),
-        ("it does not follow the primary", |fixture| {
+        ("not exactly one replication channel", |fixture| fixture.seen("r1").look.channels.clear()),
+        ("not a direct replica of the primary", |fixture| {
             let channel = &mut fixture.seen("r1").look.channels[0];
             (channel.source, channel.source_uuid) = (Some(addr("r2")), Some(uuid(3)));
         }),
-        ("it does not replicate", |fixture| fixture.seen("r1").look.channels[0].receiver = Receiver::Connecting),
-        ("it does not replicate", |fixture| fixture.seen("r1").look.channels[0].applier_running = false),
-        ("it does not replicate by GTID", |fixture| fixture.seen("r1").look.channels[0].auto_position = false),
-        ("its replication is filtered", |fixture| fixture.seen("r1").look.channels[0].filtered = true),
-        ("its replication is delayed", |fixture| fixture.seen("r1").look.channels[0].delay_s = 1),
-        ("it accepts writes", |fixture| fixture.seen("r1").look.settings.read_only = false),
-        ("it has transactions of its own", |fixture| {
+        ("receiver thread or applier thread is not running", |fixture| {
+            fixture.seen("r1").look.channels[0].receiver = Receiver::Connecting
+        }),
+        ("receiver thread or applier thread is not running", |fixture| {
+            fixture.seen("r1").look.channels[0].applier_running = false
+        }),
+        ("GTID auto-positioning is off", |fixture| fixture.seen("r1").look.channels[0].auto_position = false),
+        ("replication is filtered", |fixture| fixture.seen("r1").look.channels[0].filtered = true),
+        ("replication is delayed", |fixture| fixture.seen("r1").look.channels[0].delay_s = 1),
+        ("read_only is off", |fixture| fixture.seen("r1").look.settings.read_only = false),
+        ("errant transactions", |fixture| {
             let look = &mut fixture.seen("r1").look;
             look.executed = look.executed.union(&transactions(2, 1));
         }),
-        ("it lags", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = None),
-        ("it lags", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = Some(11)),
+        ("replication lag is unknown or too high", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = None),
+        ("replication lag is unknown or too high", |fixture| {
+            fixture.seen("r1").look.channels[0].seconds_behind = Some(11)
+        }),
     ];
     for (reason, change) in changes {
         let (chosen, note) = donor(|fixture| {
@@ -319,7 +341,7 @@ fn donor_is_a_current_replica_without_errant_transactions() {
         assert_eq!(donor(change).0, "r2:3306", "{reason}");
     }
     let alone = donor(|fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x")));
-    assert_eq!(alone.1, "it is copied from the primary, because no replica can be copied: there is none");
+    assert_eq!(alone.1, "cloning the primary, because no replica can be the donor: the cluster has no other replica");
 }
 
 #[test]
@@ -332,15 +354,19 @@ fn donor_and_recipient_must_be_compatible() {
         })
     };
     let other = all(|seen| drop(seen.facts.alike.insert("innodb_page_size".to_owned(), "8192".to_owned())));
-    assert_eq!(other, "innodb_page_size is another on p:3306");
+    assert_eq!(other, "innodb_page_size differs between p:3306 and the server to rebuild");
     let blocks = all(|seen| seen.facts.blocks_ddl = true);
-    assert_eq!(blocks, "p:3306 refuses changes of tables while it is copied (clone_block_ddl)");
+    assert_eq!(blocks, "p:3306 would block DDL during the clone; set clone_block_ddl = OFF");
     let other = all(|seen| seen.facts.foreign = Some("app.log".to_owned()));
-    assert_eq!(other, "unfit: p:3306 has tables that CLONE does not copy, such as app.log: it copies InnoDB alone");
+    assert_eq!(
+        other,
+        "unfit: p:3306 has non-InnoDB tables such as app.log, which CLONE leaves empty; convert \
+         them to InnoDB"
+    );
     let other = all(|seen| seen.look.identity.version = "9.6.0".parse().unwrap());
-    assert_eq!(other, "p:3306 is MySQL 9.6.0, and its data is of no use for 9.7.4");
+    assert_eq!(other, "cannot clone p:3306 (MySQL 9.6.0) to MySQL 9.7.4");
     let purged = all(|seen| seen.look.purged = transactions(1, 1_000_000));
-    assert_eq!(purged, "the primary lacks binary logs that a copy of p:3306 would need");
+    assert_eq!(purged, "the primary has purged binary logs that a clone of p:3306 would need");
     let of = |from: &str, to: &str| {
         let (from, to): (crate::version::Version, crate::version::Version) =
             (from.parse().unwrap(), to.parse().unwrap());
@@ -352,7 +378,7 @@ fn donor_and_recipient_must_be_compatible() {
         fixture.plan().is_ok()
     };
     assert!(of("8.0.27", "8.0.27") && of("8.0.37", "8.0.39") && of("8.4.1", "8.4.3") && of("9.7.5", "9.7.4"));
-    assert!(!of("8.0.26", "8.0.26"), "it refuses changes of tables while it is copied");
+    assert!(!of("8.0.26", "8.0.26"), "a donor before 8.0.27 blocks DDL");
     assert!(!of("8.0.36", "8.0.37") && !of("8.0.17", "8.0.18") && !of("8.4.0", "9.0.0") && !of("5.7.44", "8.0.17"));
     // `CLONE` does not accept IPv6 addresses.
     let mut fixture = fixture();

@@ -25,7 +25,8 @@ const DOUBLINGS_MAX: u32 = 6;
 /// Timeout for the cluster's task to observe a rebuild that was just persisted in the status, in milliseconds.
 const OBSERVE_TIMEOUT_MS: u64 = 10_000;
 /// Time by which the timeout of the clone's session exceeds `failover.rebuildTimeout`, in milliseconds. The leader
-/// normally kills a clone that takes too long. The session's timeout is the fallback for a server that does not respond.
+/// normally kills a clone that takes too long. The session's timeout is the fallback for a server that does not
+/// respond.
 const CLONE_GRACE_MS: u64 = 60_000;
 
 /// Consecutive attempts to rebuild one server that started no rebuild.
@@ -36,8 +37,8 @@ pub(super) struct Backoff {
 }
 
 impl<P: RebuildPort> Controller<P> {
-    /// Decides whether to rebuild one server, and either starts the rebuild or persists why not. Returns whether a start
-    /// was attempted.
+    /// Decides whether to rebuild one server, and either starts the rebuild or persists why not. Returns whether a
+    /// start was attempted.
     pub(super) async fn evaluate(&mut self, pass: &Pass<P>, entry: &Quarantined, persisted: Option<&Rebuild>) -> bool {
         let approved = match self.completed_export(pass, entry) {
             Ok(_) if !self.begin_attempt(&entry.server) => return false,
@@ -54,7 +55,10 @@ impl<P: RebuildPort> Controller<P> {
                 if let (Refusal::Doubt(reason), Some(record)) = (&refusal, &entry.record)
                     && let Err(error) = self.ports.persist_possibly_confirmed(&entry.server, record, reason).await
                 {
-                    tracing::warn!(cluster = %self.key, server = %entry.server, "doubt is not written down: {error}");
+                    tracing::warn!(
+                        cluster = %self.key, server = %entry.server, %error,
+                        "failed to persist that errant transactions may have been confirmed"
+                    );
                 }
                 self.persist_refusal(&entry.server, persisted, &refusal).await;
                 false
@@ -79,12 +83,12 @@ impl<P: RebuildPort> Controller<P> {
     fn completed_export(&self, pass: &Pass<P>, entry: &Quarantined) -> Result<String, Refusal> {
         let spec = pass.spec();
         if !spec.exports {
-            return Err(waits("failover.export is not set"));
+            return Err(waits("a rebuild requires an export of the errant transactions; set spec.failover.export"));
         }
         let check = |saved| rebuild::wanted(&Scene { saved, ..unprobed(spec, entry) });
         check(true)?;
         let job = self.ports.export_job(&pass.desired, entry);
-        let job = job.ok_or_else(|| waits("its transactions may become more"))?;
+        let job = job.ok_or_else(|| waits(format!("the errant transactions on {} may still grow", entry.server)))?;
         check(spec.exported.get(&entry.server) == Some(&job))?;
         Ok(job)
     }
@@ -148,7 +152,7 @@ impl<P: RebuildPort> Controller<P> {
             // The write may have been applied anyway. In that case the leader that tracks the rebuild finds that no
             // clone started.
             Err(error) => {
-                tracing::warn!(cluster = %self.key, server = %addr, "not written about rebuilding {addr}: {error}");
+                tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to persist the rebuild state");
                 return;
             }
         }
@@ -166,22 +170,30 @@ impl<P: RebuildPort> Controller<P> {
         running: &Rebuild,
     ) -> Result<(), Refusal> {
         let addr = &entry.server;
-        let pass = self.await_exclusion(addr).await.ok_or_else(|| waits("what is written was not read"))?;
+        let Some(pass) = self.await_exclusion(addr).await else {
+            return Err(waits(format!("the operator did not see the rebuild of {addr} in the status in time")));
+        };
         if !pass.view.quarantined.contains(entry) || pass.spec().generation != preconditions.generation {
-            return Err(waits("what is known of it has changed"));
+            return Err(waits(format!("the spec or the quarantine of {addr} changed before the clone started")));
         }
         let plan = self.plan(&pass, entry).await?;
         if plan.donor != planned.donor || plan.uuid != planned.uuid || plan.extra != planned.extra {
-            return Err(waits("what is known of the servers has changed"));
+            return Err(waits(format!(
+                "the donor, or the UUID or errant transactions of {addr}, changed before the clone"
+            )));
         }
         let session = self.ports.connect(addr).await.map_err(Refusal::Waits)?;
         let first_attempt = self.ports.persist_rebuilt(addr, &preconditions.record, running).await;
-        first_attempt.map_err(|error| waits(error.to_string()))?;
-        let until = self.leader_until().ok_or_else(|| waits("this process does not lead"))?;
+        first_attempt.map_err(|error| match error {
+            JournalError::Lost(reason) => waits(reason),
+            error => waits(format!("failed to set status.rebuilt: {error}")),
+        })?;
+        let until =
+            self.leader_until().ok_or_else(|| waits("the operator lost leadership before the clone started"))?;
         let (key, server, donor) = (&self.key, addr, &plan.donor);
         tracing::warn!(
             cluster = %key, server = %server, donor = %donor, extra = %plan.extra,
-            "{key}: {server} is overwritten with the data of {donor}; what only it had is saved"
+            "overwriting the server with a clone of the donor; its errant transactions are exported"
         );
         let budget_ms = pass.spec().policy.failover.rebuild_timeout_ms.saturating_add(CLONE_GRACE_MS);
         let (clone, result) = clone_instance(Arc::clone(&self.ports), session, plan, until, budget_ms).remote_handle();

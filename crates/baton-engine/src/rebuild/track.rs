@@ -31,8 +31,8 @@ const REPLACED_MS: u64 = 600_000;
 /// Timeout of one action on a server, in milliseconds.
 const ACTION_MS: u64 = 5000;
 
-const UNREACHABLE: &str = "its server does not answer. A copy ends with a restart: if the process is not under a supervisor that \
-                    starts it again (error 3707), start mysqld there";
+const UNREACHABLE: &str = "the server being rebuilt does not respond; MySQL shuts down after a clone, so start \
+     mysqld if no supervisor restarts it (error 3707)";
 
 /// In-memory state of the rebuild that this process is tracking.
 pub(super) struct Tracking {
@@ -131,7 +131,7 @@ impl<P: RebuildPort> Controller<P> {
     fn take_clone_result(&mut self, addr: &ServerAddr) -> Option<Result<(), CloneError>> {
         let result = (&mut self.clone.as_mut()?.result).now_or_never()?;
         if let Err(error) = &result {
-            tracing::info!(cluster = %self.key, server = %addr, "{addr}: {error}");
+            tracing::info!(cluster = %self.key, server = %addr, %error, "clone statement ended with an error");
         }
         self.clone.take().filter(|clone| clone.server == *addr).map(|_| result)
     }
@@ -150,7 +150,7 @@ impl<P: RebuildPort> Controller<P> {
 
     async fn report_unreachable(&self, tracked: &Tracked<'_, P>, error: &str, tracking: &mut Tracking) {
         let addr = tracked.addr;
-        tracing::debug!(cluster = %self.key, server = %addr, "{addr} is being rebuilt: {error}");
+        tracing::debug!(cluster = %self.key, server = %addr, error, "failed to probe the server that is being rebuilt");
         let since = *tracking.unreachable_since.get_or_insert(self.ports.now());
         if self.elapsed_ms(since) >= REPORT_AFTER_MS && tracked.rebuild.state == State::Running {
             self.report(tracked, State::Running, UNREACHABLE.to_owned()).await;
@@ -229,7 +229,8 @@ impl<P: RebuildPort> Controller<P> {
             Course::Idle if running => self.give_up(tracked, session, None, tracking).await,
             Course::Broken(reason) if running => self.give_up(tracked, session, Some(reason), tracking).await,
             Course::Astray(set) if running => {
-                let reason = format!("it is copied, and has transactions that the primary lacks: {set}");
+                let reason =
+                    format!("the clone completed, but {} has transactions that the primary lacks: {set}", tracked.addr);
                 self.end_unsuccessfully(tracked, session, Some(reason), self.ports.now()).await;
             }
             _ => {}
@@ -265,10 +266,10 @@ impl<P: RebuildPort> Controller<P> {
             return;
         }
         let Some(reason) = failure else {
-            let refusal = Refusal::Waits("it did not begin".to_owned());
+            let refusal = Refusal::Waits(format!("the clone did not start; the data on {addr} is unchanged"));
             return self.persist_refusal(addr, Some(tracked.rebuild), &refusal).await;
         };
-        tracing::warn!(cluster = %self.key, server = %addr, "{addr} is not rebuilt: {reason}");
+        tracing::warn!(cluster = %self.key, server = %addr, reason, "rebuild failed");
         self.report(tracked, State::Failed, reason).await;
     }
 
@@ -279,7 +280,8 @@ impl<P: RebuildPort> Controller<P> {
         if tracked.rebuild.state == State::Failed && !is_primary && self.elapsed_ms(since) >= REPLACED_MS {
             self.persist(tracked.addr, Some(tracked.rebuild), None).await;
         } else {
-            self.report(tracked, State::Failed, "another server has its address by now".to_owned()).await;
+            let message = format!("the primary or a server with another server_uuid now responds at {}", tracked.addr);
+            self.report(tracked, State::Failed, message).await;
         }
     }
 
@@ -287,9 +289,9 @@ impl<P: RebuildPort> Controller<P> {
         if !self.is_leader() {
             return;
         }
-        tracing::warn!(cluster = %self.key, server = %addr, "{addr}: the copy takes longer than failover.rebuildTimeout");
+        tracing::warn!(cluster = %self.key, server = %addr, "clone exceeded failover.rebuildTimeout; killing it");
         if let Err(error) = self.ports.kill_clone(session, id).await {
-            tracing::warn!(cluster = %self.key, server = %addr, "{addr}: not ended: {error}");
+            tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to kill the clone");
         }
     }
 
@@ -306,13 +308,14 @@ impl<P: RebuildPort> Controller<P> {
         let semi_sync = policy.semi_sync.map(|_| false);
         let error = match self.act(tracked, Action::Repoint { source: tracked.primary.clone(), semi_sync }).await {
             Err(error) => error,
-            Ok(()) if self.elapsed_ms(first) >= REPORT_AFTER_MS => "see its replication errors".to_owned(),
+            Ok(()) if self.elapsed_ms(first) >= REPORT_AFTER_MS => "check SHOW REPLICA STATUS on it".to_owned(),
             Ok(()) => return,
         };
         // After the timeout, mark the rebuild as failed so that it no longer blocks other rebuilds. The attempts to
         // rejoin continue.
         let state = if self.elapsed_ms(first) >= JOIN_TIMEOUT_MS { State::Failed } else { tracked.rebuild.state };
-        self.report(tracked, state, format!("it is copied, and does not replicate: {error}")).await;
+        let message = format!("the clone completed, but {} does not replicate: {error}", tracked.addr);
+        self.report(tracked, state, message).await;
     }
 
     /// Gives a cloned server that replicates the settings of a replica, and then clears its rebuild entry.
@@ -322,7 +325,7 @@ impl<P: RebuildPort> Controller<P> {
             drop(self.act(tracked, Action::SetReadOnly).await);
         } else if self.persist(addr, Some(tracked.rebuild), None).await {
             let donor = tracked.rebuild.donor.as_ref().map(ToString::to_string).unwrap_or_default();
-            tracing::info!(cluster = %key, server = %addr, donor, "{key}: {addr} is rebuilt and replicates");
+            tracing::info!(cluster = %key, server = %addr, donor, "rebuild completed; the server is replicating");
         }
     }
 
@@ -340,7 +343,7 @@ impl<P: RebuildPort> Controller<P> {
         let (addr, uuid) = (tracked.addr, tracked.rebuild.uuid.as_deref().unwrap_or_default());
         let result = self.ports.restore_super_read_only(session, uuid).await;
         if let Err(error) = &result {
-            tracing::warn!(cluster = %self.key, server = %addr, "{addr} is not super_read_only: {error}");
+            tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to restore super_read_only");
         }
         result.is_ok()
     }
@@ -352,10 +355,10 @@ impl<P: RebuildPort> Controller<P> {
             return Ok(());
         }
         let (addr, name) = (tracked.addr, action.name());
-        tracing::info!(cluster = %self.key, server = %addr, "{addr}: {name}: it is being rebuilt");
+        tracing::info!(cluster = %self.key, server = %addr, action = name, "executing a rebuild action");
         let result = Box::pin(self.ports.act(addr, action, ACTION_MS)).await;
         result.map(drop).map_err(|error| {
-            tracing::warn!(cluster = %self.key, server = %addr, "{addr}: {name}: {error}");
+            tracing::warn!(cluster = %self.key, server = %addr, action = name, %error, "rebuild action failed");
             error.to_string()
         })
     }

@@ -275,7 +275,7 @@ impl RunningAction<'_> {
             | Action::ResetGtids { .. }
             | Action::PurgeBinaryLogs { .. }
             | Action::FlushBinaryLogs { .. }
-            | Action::DelayReplication { .. } => unreachable!("nobody asks for that here"),
+            | Action::DelayReplication { .. } => unreachable!("the simulation never requests this action"),
         }
         self.probe().await
     }

@@ -266,7 +266,9 @@ impl State {
         if self.changes.stopped && self.in_maintenance(server) {
             self.changes.stopped = false;
             if !needed {
-                self.fleet.fail(|| format!("maintenance: {server} is started, and a person had stopped it"));
+                self.fleet.fail(|| {
+                    format!("maintenance: Baton restarted replication on server {server}, which a user had stopped")
+                });
             }
         }
     }

@@ -47,7 +47,9 @@ fn check_record_messages(state: &mut State, of: fn(&Recovery) -> bool) {
     };
     let all = state.api.records.values().filter_map(|stored| stored.status.as_ref());
     let found = all.filter(|record| of(record)).find(silent);
-    if let Some(message) = found.map(|it| format!("I11: {} does not say why it ended as {:?}", it.record, it.phase)) {
+    if let Some(message) =
+        found.map(|it| format!("I11: record {} ended as {:?} without an explanation", it.record, it.phase))
+    {
         state.fleet.fail(|| message);
     }
 }
@@ -74,7 +76,7 @@ fn check_single_confirmer(state: &mut State) {
     }
     let all: Vec<_> = open.filter(|server| fleet.acknowledges(server.index)).map(|server| server.index).collect();
     if all.len() > 1 {
-        state.fleet.fail(|| format!("I3: servers {all:?} acknowledge at the same time"));
+        state.fleet.fail(|| format!("I3: servers {all:?} can confirm writes at the same time"));
     }
 }
 
@@ -92,10 +94,14 @@ fn routed_has_everything(state: &mut State) {
     let log = state.fleet.servers[routed].log();
     let (missing, unread) = (state.fleet.acknowledged.subtract(&log), state.fleet.read.subtract(&log));
     if !missing.is_empty() {
-        state.fleet.fail(|| format!("I1: clients are routed to {routed}, which lacks {missing}"));
+        state
+            .fleet
+            .fail(|| format!("I1: clients are routed to server {routed}, which lacks confirmed writes {missing}"));
     }
     if !unread.is_empty() {
-        state.fleet.fail(|| format!("I4: clients are routed to {routed}, where {unread} is not, which was read"));
+        state
+            .fleet
+            .fail(|| format!("I4: clients are routed to server {routed}, which lacks {unread} that a client has read"));
     }
 }
 
@@ -103,7 +109,7 @@ fn routed_has_everything(state: &mut State) {
 fn routed_was_opened(state: &mut State) {
     let routed = state.api.route.as_ref().map(index_of).filter(|routed| *routed > 0);
     if let Some(routed) = routed.filter(|routed| state.fleet.servers[*routed].opened == 0) {
-        state.fleet.fail(|| format!("I9: clients are routed to {routed}, which was never opened"));
+        state.fleet.fail(|| format!("I9: clients are routed to server {routed}, which was never promoted"));
     }
 }
 
@@ -112,7 +118,7 @@ fn epochs_grow(state: &mut State) {
     let grows = state.api.won.is_sorted_by(|before, after| before < after);
     if !grows {
         let won = state.api.won.clone();
-        state.fleet.fail(|| format!("I8: epochs were won in this order: {won:?}"));
+        state.fleet.fail(|| format!("I8: epochs do not strictly increase: {won:?}"));
     }
 }
 
@@ -198,14 +204,18 @@ fn differs(state: &State, primary: usize, excluded: &BTreeSet<usize>) -> Option<
     let others = (0..fleet.servers.len()).filter(|it| counts(it) && !excluded.contains(it));
     others.map(|index| &fleet.servers[index]).find_map(|server| {
         if server.open() {
-            return Some(format!("I9: {} accepts writes beside {primary}", server.index));
+            return Some(format!("I9: server {} is writable although server {primary} is the primary", server.index));
         }
         let follows = replicates_from(state, server.index, primary);
         let same = server.executed == *whole && fleet.live(server.index);
         (!follows || !same).then(|| {
             let (lacks, extra) = (whole.subtract(&server.executed), server.executed.subtract(whole));
             let source = server.channel.as_ref().map(|channel| (channel.source, channel.receiver));
-            format!("I5: {} follows {source:?}, not {primary}: lacks [{lacks}], has [{extra}] more", server.index)
+            format!(
+                "I5: server {} (source {source:?}) differs from primary {primary}: missing [{lacks}], \
+                 errant [{extra}]",
+                server.index
+            )
         })
     })
 }
@@ -247,16 +257,16 @@ pub fn finally(state: &mut State, primary: usize) {
     if state.fleet.semi_sync {
         let missing = state.fleet.acknowledged.subtract(&executed);
         if !missing.is_empty() {
-            state.fleet.fail(|| format!("I1: the final primary {primary} lacks {missing}"));
+            state.fleet.fail(|| format!("I1: the final primary {primary} lacks confirmed writes {missing}"));
         }
         let unread = state.fleet.read.subtract(&executed);
         if !unread.is_empty() {
-            state.fleet.fail(|| format!("I4: {unread} was read and is not on the final primary {primary}"));
+            state.fleet.fail(|| format!("I4: the final primary {primary} lacks {unread} that a client has read"));
         }
     }
     check_record_messages(state, |_| true);
     if state.routed() != Some(primary) {
         let route = state.api.route.clone();
-        state.fleet.fail(|| format!("I9: clients are routed to {route:?}, the primary is {primary}"));
+        state.fleet.fail(|| format!("I9: clients are routed to {route:?}, but the primary is server {primary}"));
     }
 }

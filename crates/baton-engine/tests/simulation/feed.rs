@@ -140,7 +140,7 @@ impl State {
         let fed = self.fleet.servers.iter().filter(|server| server.feed.as_ref().is_some_and(|feed| feed.running));
         let fed: Vec<_> = fed.map(|server| server.index).collect();
         if fed != [primary] {
-            return Some(format!("feed: it runs on {fed:?}, and the primary is {primary}"));
+            return Some(format!("feed: the channel runs on servers {fed:?}, but the primary is {primary}"));
         }
         let missing = upstream.executed().subtract(&self.fleet.servers[primary].log());
         (!missing.is_empty()).then(|| format!("feed: the primary {primary} lacks {missing}"))

@@ -38,7 +38,7 @@ impl Fleet {
         let server = &self.servers[index];
         let dropped = intersection(&intersection(&server.without_rows, &server.log()), &self.acknowledged);
         if !dropped.is_empty() {
-            self.fail(|| format!("I1: {index} becomes writable, but a filter dropped the rows of {dropped}"));
+            self.fail(|| format!("I1: server {index} becomes writable, but a filter dropped the rows of {dropped}"));
         }
     }
 }

@@ -213,7 +213,7 @@ impl Fleet {
     pub fn commit_epoch(&mut self, index: usize, epoch: Epoch) {
         let newest = self.newest_epoch(index);
         if newest >= epoch {
-            self.fail(|| format!("I8: epoch {epoch} is written on {index} after {newest}"));
+            self.fail(|| format!("I8: epoch {epoch} is written on server {index}, which already has epoch {newest}"));
         }
         // Register the transaction before it can commit, so that its epoch is found immediately.
         let set = one(index, self.servers[index].written + 1);
@@ -244,14 +244,16 @@ impl Fleet {
         if self.semi_sync
             && self.last_confirmed.is_some_and(|before| before.opened == confirmation.opened && before.server != index)
         {
-            self.fail(|| format!("I3: {index} acknowledges {set} and was never opened"));
+            self.fail(|| format!("I3: server {index} confirmed {set} but was never promoted"));
         }
         let Some(before) = self.last_confirmed.filter(|before| before.opened > confirmation.opened) else {
             self.last_confirmed = Some(confirmation);
             return;
         };
         if self.semi_sync && !self.servers[before.server].log().contains(set) {
-            self.fail(|| format!("I3: {index} acknowledges {set} after {} did, which was opened later", before.server));
+            self.fail(|| {
+                format!("I3: server {index} confirmed {set}, which the newer primary {} lacks", before.server)
+            });
         }
     }
 

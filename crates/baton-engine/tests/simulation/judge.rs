@@ -61,7 +61,7 @@ impl State {
         }
         let before = self.faults.recoveries.insert(record.clone(), executor.clone());
         if before == Some(executor) {
-            self.fleet.fail(|| format!("I7: {record} is begun again by who had ended it"));
+            self.fleet.fail(|| format!("I7: recovery {record} was started twice by the same executor"));
         }
         if before.is_some() || recovery.cause.is_forced() || recovery.cause.hands_over() {
             return;
@@ -69,26 +69,30 @@ impl State {
         let old = index_of(&recovery.old_primary);
         if recovery.cause.reopens() {
             if self.fleet.servers[old].open() {
-                self.fleet.fail(|| format!("I7: {record} opens {old}, which is open"));
+                self.fleet
+                    .fail(|| format!("I7: recovery {record} started to make server {old} writable, but it already is"));
             }
             return;
         }
         let idle = self.fleet.replicas_of(old).into_iter().all(|it| self.fleet.servers[it].idle);
         if idle && self.fleet.servers[old].runs() && self.fleet.now > self.faults.cause_until {
-            self.fleet
-                .fail(|| format!("I7: {record} begins without a cause: no replica had tried to hear the primary"));
+            self.fleet.fail(|| {
+                format!("I7: failover {record} started although no replica had tried to connect to the primary")
+            });
         }
         if let Some(witness) = self.witness(operator, old).filter(|_| self.fleet.now > self.faults.cause_until) {
-            self.fleet.fail(|| format!("I7: {record} begins without a cause: {witness} hears the primary"));
+            self.fleet
+                .fail(|| format!("I7: failover {record} started while replica {witness} receives from the primary"));
         }
         if isolated && self.is_isolated(operator, &recovery.old_primary) {
-            self.fleet.fail(|| format!("I7: {record} begins where most servers fell silent at once"));
+            self.fleet
+                .fail(|| format!("I7: failover {record} started although the operator lost most servers at once"));
         }
         if self.blocked(recovery) {
-            self.fleet.fail(|| format!("I7: {record} begins within the block period"));
+            self.fleet.fail(|| format!("I7: failover {record} started during the cooldown"));
         }
         if recovery.evidence.is_empty() {
-            self.fleet.fail(|| format!("I11: {record} begins without evidence"));
+            self.fleet.fail(|| format!("I11: failover {record} started without evidence"));
         }
     }
 
@@ -133,7 +137,7 @@ impl State {
             (Statement::SemiSyncReplica(true), Response::Done) => self.check_replica_is_persisted(server),
             (Statement::StartReceiver, Response::Done) => self.check_receiver_start(server),
             (Statement::WriteEpoch(epoch), Response::Wait | Response::Done) if *epoch > self.api.epoch => {
-                self.fleet.fail(|| format!("I8: epoch {epoch} is written on {server} and was not won"));
+                self.fleet.fail(|| format!("I8: epoch {epoch} is written on server {server} before it is persisted"));
             }
             (Statement::Unfence, Response::Done) => {
                 self.check_old_primary_is_fenced(server);
@@ -153,7 +157,8 @@ impl State {
         let mut ackers = self.api.members.iter().flat_map(|members| &members.ackers);
         let written = ackers.any(|acker| index_of(acker) == server);
         if self.manages_semi_sync() && !written && self.under_way().is_none() {
-            self.fleet.fail(|| format!("semi-sync: {server} is made to acknowledge, and is not written down"));
+            self.fleet
+                .fail(|| format!("semi-sync: ACKs are enabled on server {server}, which is not in status.semiSync"));
         }
     }
 
@@ -164,7 +169,7 @@ impl State {
         let found = &self.fleet.servers[old];
         let lives = self.fleet.now > self.faults.cause_until && found.runs() && found.open() && found.waits_for() == 0;
         if lives && self.fleet.servers[server].open() {
-            self.fleet.fail(|| format!("I3: {server} is opened beside {old}, which accepts writes"));
+            self.fleet.fail(|| format!("I3: server {server} is made writable while the old primary {old} still is"));
         }
     }
 
@@ -174,7 +179,8 @@ impl State {
         let of_job = self.jobs.is_some() && operator + 1 == self.operators.len();
         let late = self.fleet.servers[server].open() && !self.fleet.servers[server].clock_was_set;
         if late && of_job != is_job(&executor) {
-            let message = format!("I3: clients are let into {server} by {operator} while {executor:?} executes");
+            let message =
+                format!("I3: operator {operator} made server {server} writable while {executor:?} is the executor");
             self.fleet.fail(|| message);
         }
         if of_job {
@@ -187,7 +193,8 @@ impl State {
         let found = &self.fleet.servers[server];
         // Setting a server's clock back extends the promotion lock, which is a known limit.
         if let Some(other) = other.filter(|_| found.open() && !found.clock_was_set) {
-            self.fleet.fail(|| format!("I3: clients are let into {server} by {operator} while {other} leads"));
+            self.fleet
+                .fail(|| format!("I3: operator {operator} made server {server} writable while operator {other} leads"));
         }
     }
 
@@ -211,7 +218,7 @@ impl State {
         // The status may have only just become healthy, so measure how long it stays so.
         self.healthy_since = healthy.then(|| healthy_since.unwrap_or(self.fleet.now));
         if self.healthy_since.is_some_and(|since| self.fleet.now > since + SHOWN_MS) {
-            self.fleet.fail(|| "I6: nobody can write for 5 s, and all is well as far as people are told".to_owned());
+            self.fleet.fail(|| "I6: no write was confirmed for 5 s, but the status is healthy".to_owned());
         }
     }
 
@@ -222,7 +229,7 @@ impl State {
         }
         let (now, writes, before) = (self.fleet.now, self.api.writes, self.idle_writes);
         if before.is_some_and(|before| writes > before) {
-            self.fleet.fail(|| "I12: something is written, and nothing has happened".to_owned());
+            self.fleet.fail(|| "I12: an idle cluster wrote to the API server before the first fault".to_owned());
         }
         let settled = self
             .operators
@@ -239,7 +246,7 @@ impl State {
             || view.analyses.iter().any(|analysis| analysis.message.is_empty())
             || view.quarantined.iter().any(|it| it.reason.is_empty());
         if silent {
-            self.fleet.fail(|| format!("I11: this does not say why: {view:?}"));
+            self.fleet.fail(|| format!("I11: the status lacks a reason or message: {view:?}"));
         }
     }
 
@@ -253,7 +260,7 @@ impl State {
             .filter(|process| process.leads(now));
         let sure: Vec<_> = sure.map(|process| process.identity.clone()).collect();
         if sure.len() > 1 {
-            self.fleet.fail(|| format!("leadership: {sure:?} are sure to lead at the same time"));
+            self.fleet.fail(|| format!("leadership: {sure:?} are the leader at the same time"));
         }
     }
 }
@@ -267,17 +274,19 @@ impl Fleet {
         }
         let newest = self.newest_epoch(index);
         if newest != writable_epoch {
-            self.fail(|| format!("I8: {index} is opened for epoch {writable_epoch} and shows {newest}"));
+            self.fail(|| {
+                format!("I8: server {index} is made writable in epoch {writable_epoch} but has epoch {newest}")
+            });
         }
         let written = |server: &super::server::Server| !server.executed.is_empty();
         let epochs = self.epochs.iter().fold(GtidSet::default(), |set, (row, _)| set.union(row));
         let empty = self.servers[index].executed.subtract(&epochs).is_empty();
         if empty && self.servers.iter().any(|it| it.index != index && written(it)) {
-            self.fail(|| format!("I1: {index} is opened and has nothing that the others have"));
+            self.fail(|| format!("I1: server {index} is made writable while it is empty and other servers have data"));
         }
         let strays = self.strays.subtract(&self.strays.subtract(&self.servers[index].log()));
         if !strays.is_empty() {
-            self.fail(|| format!("I5: {index} is opened with {strays}, which nobody else has"));
+            self.fail(|| format!("I5: server {index} is made writable with errant transactions {strays}"));
         }
     }
 
@@ -297,7 +306,7 @@ impl Fleet {
         // An errant write between the probe and this statement can only be detected by the next probe.
         let unseen = self.stray_at.is_some_and(|(server, at)| server == index && self.now < at + UNSEEN_MS);
         if !own.is_empty() && !unseen {
-            self.fail(|| format!("I5: {index} becomes a replica of {source} and has {own} alone"));
+            self.fail(|| format!("I5: server {index} becomes a replica of {source} with errant transactions {own}"));
         }
     }
 }

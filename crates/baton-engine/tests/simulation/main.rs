@@ -46,12 +46,12 @@ const SEEDS: u64 = 60;
 fn failure_report(seed: u64) -> String {
     let again = run(seed, true);
     let failure =
-        again.failure.unwrap_or_else(|| "it passes when it is run again: the run is not deterministic".into());
+        again.failure.unwrap_or_else(|| "the seed passed on a second run, so the run is not deterministic".into());
     format!("{}\nseed {seed}: {failure}", again.log.join("\n"))
 }
 
 fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text:?}")))
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text:?}")))
 }
 
 #[test]
@@ -98,9 +98,9 @@ fn some_seeds_pass() {
             promises += summary.situations[PROMISE_KEPT];
         }
         let made = summary.failovers + summary.handed_over;
-        assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {summary}");
+        assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "too few failovers and switchovers: {summary}");
     }
-    assert!(unanswered > 0, "no client was left without an answer");
+    assert!(unanswered > 0, "no write had an unknown outcome");
     assert!(promises > 0, "I13 was checked only with the set-ups of real installations");
     assert!(stalled > 0, "no primary was replaced because its disk stalled");
 }

@@ -305,7 +305,7 @@ impl Journal for Ports {
     }
 
     async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
-        self.sim.with(|state| state.log_event(|| format!("{} writes down {to:?}", self.process.identity)));
+        self.sim.with(|state| state.log_event(|| format!("{} persists {to:?}", self.process.identity)));
         let (from, to, read) = (from.cloned(), to.clone(), to.clone());
         let write = move |api: &mut Api, _| api.write_members(from.as_ref(), to);
         self.swap("the ackers", write, move |api| api.members.as_ref() == Some(&read)).await

@@ -152,7 +152,8 @@ async fn await_next_probe(
             () = sim.deaths.notified() => {
                 let server = index_of(addr);
                 let closed = |state: &mut State| {
-                    state.fleet.servers[server].power == Power::Dead && !state.operators[process.operator].responses_dropped.contains(&server)
+                    let dropped = state.operators[process.operator].responses_dropped.contains(&server);
+                    state.fleet.servers[server].power == Power::Dead && !dropped
                 };
                 if !is_outside(addr) && sim.with(closed) {
                     return;

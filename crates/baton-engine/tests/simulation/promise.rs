@@ -91,7 +91,7 @@ impl State {
         let own = self.fleet.acknowledged.of_source(&uuid(index_of(&record.old_primary)));
         let missing = server.missing_rows(if self.fleet.semi_sync { &self.fleet.acknowledged } else { &own });
         if server.opened == self.fleet.openings && !missing.is_empty() {
-            let reason = format!("I1: {} reports no loss, but {} lacks {missing}", record.record, server.index);
+            let reason = format!("I1: {} reports no loss, but server {} lacks {missing}", record.record, server.index);
             self.fleet.fail(|| reason);
         }
     }

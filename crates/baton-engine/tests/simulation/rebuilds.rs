@@ -113,8 +113,8 @@ impl State {
         self.api.quarantine.unusable(None).contains(&self.fleet.servers[server].addr())
     }
 
-    /// Checks the status of all rebuilds at the end of a run, and records their outcomes. A rebuild may still be running
-    /// only if the status says why, and a server that lost its data must be reported.
+    /// Checks the status of all rebuilds at the end of a run, and records their outcomes. A rebuild may still be
+    /// running only if the status says why, and a server that lost its data must be reported.
     pub fn check_rebuild_outcomes(&mut self) {
         if self.api.quarantine.running().is_some_and(|rebuild| rebuild.message.is_empty()) {
             self.fleet.fail(|| "rebuild: the status still says Running, and gives no reason".to_owned());

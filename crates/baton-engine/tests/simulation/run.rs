@@ -27,7 +27,7 @@ const FEED_MS: u64 = 15_000;
 const IDLE_MS: u64 = 1200;
 /// Time within which a failed housekeeping action is retried, in milliseconds.
 const DUTY_MS: u64 = 4000;
-/// Longest time until the quarantine status stops changing, in milliseconds. A rebuild counts as interrupted after 30 s.
+/// Longest time until the quarantine status stops changing, in milliseconds. An interrupted clone takes 30 s.
 const REBUILD_MS: u64 = 120_000;
 /// Time for which the quarantine status must be unchanged to count as settled, in milliseconds. It covers an export and
 /// the next evaluation.
@@ -130,23 +130,27 @@ async fn observe(sim: &Sim) -> Option<String> {
     sim.with(|state| {
         let servers = check::leader_view(state).map(|view| view.servers.clone()).unwrap_or_default();
         let problems: Vec<_> = servers.into_iter().map(|server| (server.addr.to_string(), server.problems)).collect();
-        state.log_event(|| format!("people are told: {problems:?}"));
+        state.log_event(|| format!("reported problems: {problems:?}"));
     });
     match ended {
         Some(Ok(primary)) => end(sim, primary).await,
         Some(Err(why)) => {
             let ends_healthy = |state: &mut super::sim::State| state.must_end_healthy();
             if sim.with(ends_healthy) {
-                sim.with(|state| state.fleet.fail(|| format!("I6: everybody is back, and nobody can write: {why}")));
+                sim.with(|state| {
+                    state.fleet.fail(|| format!("I6: all faults are healed, but the cluster is not writable: {why}"))
+                });
             }
             return Some(why);
         }
         None => sim.with(|state| match &explained {
             Some((why, _)) if state.changes.no_other_faults && state.must_end_healthy() => {
-                state.fleet.fail(|| format!("I6: everybody is back, and nobody can write for long: {why}"));
+                state
+                    .fleet
+                    .fail(|| format!("I6: all faults are healed, but the cluster is not writable in time: {why}"));
             }
             Some(_) => {}
-            None => state.fleet.fail(|| "I6: nobody can write, and nobody says why".to_owned()),
+            None => state.fleet.fail(|| "I6: the cluster is not writable, and the status gives no reason".to_owned()),
         }),
     }
     explained.map(|(why, _)| why).filter(|_| ended.is_none())
@@ -169,8 +173,8 @@ async fn end(sim: &Sim, primary: usize) {
     .await;
     sim.with(|state| {
         if same.is_none() {
-            let divergence =
-                check::divergence(state, primary).unwrap_or_else(|| "I6: nobody leads, or commits wait".to_owned());
+            let divergence = check::divergence(state, primary)
+                .unwrap_or_else(|| "I6: there is no leader, or commits still wait".to_owned());
             state.fleet.fail(|| divergence);
         }
         check::finally(state, primary);
@@ -184,7 +188,7 @@ async fn end(sim: &Sim, primary: usize) {
         let written = state.api.writes - before;
         // A blocked rebuild is evaluated with a long backoff, so it may have started only now.
         if written > 0 && state.api.unfinished().is_none() && state.api.quarantine == quarantine {
-            state.fleet.fail(|| format!("I12: {written} writes of an idle cluster"));
+            state.fleet.fail(|| format!("I12: an idle cluster wrote to the API server {written} times"));
         }
     });
 }

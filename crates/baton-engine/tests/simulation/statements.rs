@@ -240,7 +240,7 @@ impl Fleet {
         let lost = channel.received.subtract(&kept).subtract(&server.executed);
         let lost = lost.subtract(&lost.subtract(&self.acknowledged));
         if !lost.is_empty() {
-            self.fail(|| format!("I1: relay logs with acknowledged {lost} are thrown away on {}", uuid(index)));
+            self.fail(|| format!("I1: relay logs with confirmed writes {lost} are discarded on {}", uuid(index)));
         }
         let generation = channel.generation + 1;
         self.servers[index].channel = match statement {
@@ -336,7 +336,7 @@ impl Fleet {
             other.index != index && other.open() && other.writable_epoch == writable_epoch && other.waits_for() == 0
         };
         if let Some(other) = self.servers.iter().find(beside).map(|other| other.index) {
-            self.fail(|| format!("I3: {index} and {other} both accept writes in epoch {writable_epoch}"));
+            self.fail(|| format!("I3: servers {index} and {other} are both writable in epoch {writable_epoch}"));
         }
     }
 

@@ -107,13 +107,13 @@ impl fmt::Display for Summary {
         )?;
         writeln!(
             f,
-            "{} failovers, {} switchovers, {} primaries opened again, {} recoveries given up, {} seeds without a failover, \
-             {} acknowledged writes",
+            "{} failovers, {} switchovers, {} primaries made writable again, {} recoveries aborted, \
+             {} seeds without a failover, {} confirmed writes",
             self.failovers, self.handed_over, self.reopened, self.given_up, self.without_failover, self.acknowledged
         )?;
-        writeln!(f, "{} of the failovers because commits hung", self.stalled)?;
+        writeln!(f, "{} of the failovers were caused by stalled commits", self.stalled)?;
         let (found, missed) = self.unanswered;
-        writeln!(f, "{} writes without an answer, {found} found later", found + missed)?;
+        writeln!(f, "{} writes with an unknown outcome, {found} found later", found + missed)?;
         for (situation, count) in self.situations.iter().filter(|(_, count)| **count > 0) {
             writeln!(f, "{count} seeds in which {situation}")?;
         }

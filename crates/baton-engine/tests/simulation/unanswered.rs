@@ -48,10 +48,10 @@ impl State {
         unanswered.found = unanswered.found.union(&found);
         unanswered.missed = unanswered.missed.union(&missing);
         if !lost.is_empty() {
-            self.fleet.fail(|| format!("I2: {lost} was found, and is not on the primary {primary} any more"));
+            self.fleet.fail(|| format!("I2: a client found {lost}, but the primary {primary} no longer has it"));
         }
         if !returned.is_empty() {
-            self.fleet.fail(|| format!("I2: {returned} was not there, and is on the primary {primary} now"));
+            self.fleet.fail(|| format!("I2: a client found {returned} missing, but the primary {primary} now has it"));
         }
     }
 }

@@ -26,11 +26,16 @@ fn progress_is_derived_from_the_server_state() {
     // An interrupted clone leaves an empty server, which appears to have no errant transactions.
     for state in ["", "Not Started", "Completed"] {
         let empty = course_of(state, None, |fixture| fixture.seen("x").look.executed = GtidSet::default());
-        assert_eq!(empty, Course::Broken("it has no data any more".to_owned()));
+        assert_eq!(
+            empty,
+            Course::Broken(
+                "the server is empty (gtid_executed is empty), probably after an interrupted clone".to_owned()
+            )
+        );
     }
     assert_eq!(course_of("", None, |_| {}), Course::Idle);
     assert_eq!(course_of("Not Started", None, |_| {}), Course::Idle);
-    assert_eq!(course_of("Completed", None, |_| {}), Course::Idle, "that was an earlier one");
+    assert_eq!(course_of("Completed", None, |_| {}), Course::Idle, "the status belongs to an earlier clone");
     assert_eq!(course_of("Completed", None, complete_clone), Course::Join);
     let joined = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
@@ -62,7 +67,11 @@ fn only_a_rebuild_that_failed_after_it_began_is_stuck() {
     let waits = Rebuild::refused(&Refusal::Waits("not yet".to_owned()));
     assert_eq!((waits.state, waits.stuck()), (State::Waiting, false));
     let unfit = Rebuild::refused(&Refusal::Unfit("no right".to_owned()));
-    assert_eq!((unfit.state, unfit.stuck()), (State::Failed, false), "nothing was done: it is looked at again");
+    assert_eq!(
+        (unfit.state, unfit.stuck()),
+        (State::Failed, false),
+        "nothing was changed, so the rebuild is evaluated again"
+    );
     let begun = Rebuild { began: Some(Timestamp::UNIX_EPOCH), ..unfit.clone() };
     assert!(begun.stuck() && begun.unusable() && !unfit.unusable() && !waits.unusable());
     assert!(Rebuild { state: State::Running, ..waits }.unusable());

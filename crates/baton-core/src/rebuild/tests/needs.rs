@@ -6,14 +6,14 @@ use super::*;
 #[test]
 fn clone_plugin_must_be_loaded() {
     let message = refusal(|fixture| fixture.seen("x").facts.plugin = false);
-    assert!(message.starts_with("unfit: x:3306 has not loaded the plugin clone: set plugin-load-add"), "{message}");
+    assert!(message.starts_with("unfit: the clone plugin is not loaded on x:3306; set plugin-load-add"), "{message}");
     assert_eq!(donor(|fixture| fixture.seen("r1").facts.plugin = false).0, "r2:3306");
     let message = refusal(|fixture| {
         for name in ["p", "r1", "r2"] {
             fixture.seen(name).facts.plugin = false;
         }
     });
-    assert!(message.starts_with("unfit: p:3306 has not loaded the plugin clone"), "{message}");
+    assert!(message.starts_with("unfit: the clone plugin is not loaded on p:3306"), "{message}");
     assert!(message.contains("INSTALL PLUGIN clone SONAME 'mysql_clone.so'"), "{message}");
 }
 
@@ -22,12 +22,12 @@ fn clone_plugin_must_be_loaded() {
 #[test]
 fn server_that_may_have_confirmed_commits_is_not_rebuilt() {
     let message = refusal(|fixture| fixture.seen("x").facts.closed_since_start = false);
-    assert!(message.starts_with("doubt: its own configuration does not prove that it refused writes"), "{message}");
+    assert!(message.starts_with("doubt: super_read_only on the old primary was off at startup"), "{message}");
     // The server has replicated from the new primary since the failover.
     let message = refusal(|fixture| fixture.promoted = transactions(1, 1));
-    assert!(message.starts_with("doubt: it has got transactions since it was replaced"), "{message}");
+    assert!(message.starts_with("doubt: the old primary has gained transactions since the failover"), "{message}");
     let message = refusal(|fixture| fixture.seen("x").facts.stopped = true);
-    assert!(message.starts_with("doubt: it was asked to stop"), "{message}");
+    assert!(message.starts_with("doubt: the old primary may have shut down cleanly"), "{message}");
 }
 
 #[test]
@@ -38,8 +38,12 @@ fn cloning_the_primary_requires_a_replication_account() {
         alone(fixture);
         fixture.account = false;
     });
-    let reason = "no replica can be copied (there is none), and a copy of the primary needs an account to replicate with: \
-                  replication-username in the Secret, or one that a replica shows";
+    let reason = "no replica can be the donor (the cluster has no other replica), and a clone of the primary \
+         needs a replication account; set replication-username in the credentials Secret";
     assert_eq!(message, reason);
-    assert_eq!(donor(|fixture| fixture.account = false).0, "r1:3306", "a replica's channel is copied with it");
+    assert_eq!(
+        donor(|fixture| fixture.account = false).0,
+        "r1:3306",
+        "a clone of a replica includes its replication account"
+    );
 }
