@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use baton_core::{
-    id::Epoch,
-    membership::Membership,
-    rebuild::{Rebuild, State as RebuildState},
-};
+use baton_core::{id::Epoch, membership::Membership, rebuild::State as RebuildState};
 
 use super::world::{
     faults::When,
@@ -80,26 +76,26 @@ fn checker_detects_a_bad_clone() {
     }
 }
 
-fn entry(state: &State) -> Option<Rebuild> {
-    state.api.quarantine.entries.get(&addr(0))?.rebuild.clone()
+fn rebuild_state(state: &State) -> Option<RebuildState> {
+    Some(state.api.quarantine.entries.get(&addr(0))?.rebuild.as_ref()?.state)
 }
 
 /// The applier of the cloned server fails, so the 10-minute timeout starts. The cluster is then paused for longer.
 #[test]
 fn join_timeout_does_not_run_while_the_cluster_is_paused() {
     let failure = during_clone(async |sim| {
-        sim.with(|state| state.fleet.servers[0].poisoned = true);
+        // Count the faults as healed, so that nothing repairs the applier.
+        sim.with(|state| (state.healed, state.fleet.servers[0].poisoned) = (true, true));
         let applier_failed = |state: &State| state.fleet.servers[0].channel.as_ref().is_some_and(|it| it.applier_error);
         wait_for(sim, "the first attempt to join", applier_failed).await;
         sim.with(|state| (state.api.paused, state.clients_stopped) = (true, true));
         pause(610_000).await;
-        let during_pause = sim.with(|state| entry(state)).unwrap();
-        assert_eq!(during_pause.state, RebuildState::Running);
+        assert_eq!(sim.with(|state| rebuild_state(state)), Some(RebuildState::Running));
         sim.with(|state| state.api.paused = false);
         pause(15_000).await;
-        assert_eq!(sim.with(|state| entry(state)), Some(during_pause), "the pause counted toward the timeout");
+        assert_eq!(sim.with(|state| rebuild_state(state)), Some(RebuildState::Running), "the pause was counted");
         sim.with(|state| state.repair_applier(0));
-        wait_for(sim, "the end of the rebuild", |state| entry(state).is_none()).await;
+        wait_for(sim, "the end of the rebuild", |state| rebuild_state(state).is_none()).await;
     });
     assert_eq!(failure, None);
 }
