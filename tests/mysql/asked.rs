@@ -66,9 +66,9 @@ async fn gtid_reset_removes_errant_gtids(series: Series) {
     }
     acts.act(replica.addr(), Action::InjectEmpty { set: own }).await;
     acts.act(replica.addr(), Action::SetReadOnly).await;
-    assert_eq!(refused(reset(&from)).await, "it replicates");
+    assert_eq!(refused(reset(&from)).await, "cannot reset GTIDs while replication is running");
     acts.act(replica.addr(), Action::StopReplication).await;
-    assert!(refused(reset(&GtidSet::default())).await.contains("other transactions"));
+    assert!(refused(reset(&GtidSet::default())).await.contains("gtid_executed changed"));
     for _ in 0..2 {
         let seen = acts.act(replica.addr(), reset(&from)).await;
         assert_eq!((&seen.executed, &seen.purged), (&to, &to), "{series:?}");

@@ -159,7 +159,10 @@ async fn cleanly_shut_down_primary_keeps_its_errant_transactions() {
     topology.servers[0].crash().unwrap();
     topology.servers[0].restart().await.unwrap();
     let refused = planned(&topology, "baton").await;
-    assert!(matches!(&refused, Err(Refusal::Doubt(reason)) if reason.contains("asked to stop")), "{refused:?}");
+    assert!(
+        matches!(&refused, Err(Refusal::Doubt(reason)) if reason.contains("may have shut down cleanly")),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test]
@@ -253,7 +256,10 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
         assert_eq!(is, if closed == "ON" { "1-0" } else { "0-0" });
     }
     let Err(Refusal::Doubt(reason)) = planned(&topology, "baton").await else { panic!() };
-    assert!(reason.starts_with("its own configuration does not prove"), "{reason}");
+    assert!(
+        reason.starts_with("super_read_only on the old primary was off at startup or has been set at runtime"),
+        "{reason}"
+    );
     let told = "SELECT GROUP_CONCAT(SQL_TEXT) FROM performance_schema.events_statements_history_long \
                 WHERE SQL_TEXT LIKE 'SET @baton_rebuild%'";
     let told = old.value(told).await.unwrap();
@@ -295,7 +301,7 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     topology.servers[0].restart().await.unwrap();
     let told = planned(&topology, "least").await;
     let Err(Refusal::Unfit(reason)) = told else { panic!("{told:?}") };
-    assert!(reason.contains("GRANT BACKUP_ADMIN ON *.* TO 'least'@'%'; on the primary"), "{reason}");
+    assert!(reason.contains("run GRANT BACKUP_ADMIN ON *.* TO 'least'@'%' on the primary"), "{reason}");
     let documented = super::grants::block("-- rebuild");
     for statement in &documented {
         topology.servers[1].query(statement).await.unwrap();

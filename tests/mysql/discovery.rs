@@ -107,7 +107,10 @@ async fn a_discovered_name_must_resolve_into_the_networks() {
     let refused = look("192.0.2.0/24", &[]).await;
     let Err(ActionError::Contact { failure, .. }) = refused else { panic!("{refused:?}") };
     assert_eq!(failure.kind, FailureKind::Address);
-    assert_eq!(failure.message, "cannot resolve localhost: no address inside discovery.networks");
+    assert_eq!(
+        failure.message,
+        "failed to resolve localhost: the name has no IP address inside spec.discovery.networks"
+    );
     look("127.0.0.0/8", &[]).await.unwrap();
     look("192.0.2.0/24", &["localhost"]).await.unwrap();
 }

@@ -167,7 +167,7 @@ async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
     eventually("purged", Duration::from_secs(20), purged).await.unwrap();
     let empty = Folder::new().unwrap();
     let error = save(&order(old.addr(), found, empty.path())).await.unwrap_err();
-    assert!(error.to_string().ends_with("are purged"), "{error}");
+    assert!(error.to_string().ends_with(&format!("has been purged on {}", old.addr())), "{error}");
     assert!(
         std::fs::read_dir(empty.path())
             .unwrap()

@@ -173,7 +173,7 @@ async fn probe_omits_parts_that_the_account_cannot_read(series: Series) {
     assert_eq!(seen.channels.len(), 1, "{series:?}");
     assert!(!seen.executed.is_empty(), "{series:?}");
     let refused = acts.try_act(topology.servers[1].addr(), Action::SetReadOnly).await.unwrap_err().to_string();
-    assert!(refused.contains("set read only: 1227"), "{series:?}: {refused}");
+    assert!(refused.contains("SET GLOBAL super_read_only = ON: 1227"), "{series:?}: {refused}");
 }
 
 on_series! {

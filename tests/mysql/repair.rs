@@ -60,7 +60,8 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
         .until("told", |view| {
             view.servers.iter().any(|server| {
                 let problems = server.problems.join(" ");
-                server.addr == addrs[3] && problems.contains("not repaired: its applier stopped with error 1062")
+                server.addr == addrs[3]
+                    && problems.contains("not repaired automatically: the applier thread stopped with error 1062")
             })
         })
         .await;

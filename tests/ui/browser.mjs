@@ -49,9 +49,9 @@ const tests = {
     assert(await page.getByText("If the primary died now").isVisible());
     assert.equal(await page.locator("button:visible", { hasText: "…" }).count(), 0, "nothing that needs a script is shown");
     await page.getByRole("link", { name: "shop-4" }).click();
-    assert(await page.getByText("clients can write again").isVisible());
+    assert(await page.getByText("writes possible again").isVisible());
     await page.getByRole("searchbox").fill("tenant-007-db-2");
-    await page.getByRole("button", { name: "Find" }).click();
+    await page.getByRole("button", { name: "Search" }).click();
     assert.equal(await page.locator("#rows tr").count(), 1);
   },
 
@@ -60,10 +60,10 @@ const tests = {
     await page.getByRole("button", { name: "Switch over…" }).focus();
     await page.keyboard.press("Enter");
     await page.locator(".checks li").first().waitFor();
-    await page.getByLabel("Why").fill("new disk");
+    await page.getByLabel("Reason").fill("new disk");
     await page.getByLabel("New primary").selectOption("shop-db-3:3306");
-    await page.getByText("could hand over to shop-db-3:3306").waitFor();
-    assert.equal(await page.getByLabel("Why").inputValue(), "new disk");
+    await page.getByText("can switch over from shop-db-1:3306 to shop-db-3:3306").waitFor();
+    assert.equal(await page.getByLabel("Reason").inputValue(), "new disk");
     await page.keyboard.press("Tab");
     await page.keyboard.press("Tab");
     await page.keyboard.press("Tab");
@@ -77,9 +77,9 @@ const tests = {
     const page = await open(shop);
     const row = (server) => page.locator(`tr[data-server="shop-db-${server}:3306"]`);
     await row(4).locator("th").dragTo(row(2).locator("th"));
-    await page.getByRole("heading", { name: "Move shop-db-4:3306" }).waitFor();
-    assert.equal(await page.getByLabel("Replicates from").inputValue(), "shop-db-2:3306");
-    await page.getByRole("button", { name: "Move it" }).click();
+    await page.getByRole("heading", { name: "Change the replication source of shop-db-4:3306" }).waitFor();
+    assert.equal(await page.getByLabel("New source").inputValue(), "shop-db-2:3306");
+    await page.getByRole("button", { name: "Change source" }).click();
     // The page may show it already, and says the same to those who cannot see the tree.
     await page.locator("dialog").getByText("shop-db-4:3306 replicates from shop-db-2:3306").waitFor();
     await page.getByRole("button", { name: "Close" }).click();
@@ -101,16 +101,16 @@ const tests = {
 
   "a menu stays open while its table changes": async () => {
     const page = await open(`${few}/web/clusters/prod/tenant-009`);
-    await page.getByLabel("what to do with tenant-009-db-2:3306").focus();
+    await page.getByLabel("Actions for tenant-009-db-2:3306").focus();
     await page.keyboard.press("Enter");
     const other = await open(`${few}/web/clusters/prod/tenant-009`);
-    await other.getByLabel("what to do with tenant-009-db-3:3306").click();
-    await other.getByRole("button", { name: "Maintenance…" }).click();
-    await other.getByLabel("Why").fill("new disk");
-    await other.getByRole("button", { name: "Begin maintenance" }).click();
+    await other.getByLabel("Actions for tenant-009-db-3:3306").click();
+    await other.getByRole("button", { name: "Start maintenance…" }).click();
+    await other.getByLabel("Reason").fill("new disk");
+    await other.getByRole("button", { name: "Start maintenance", exact: true }).click();
     await other.getByRole("heading", { name: "✓ Done" }).waitFor();
     await page.getByText("under maintenance").first().waitFor({ state: "attached" });
-    assert(await page.getByRole("button", { name: "Make it the primary…" }).isVisible());
+    assert(await page.getByRole("button", { name: "Switch over to this server…" }).isVisible());
     await page.keyboard.press("Escape");
     await page.locator("#servers", { hasText: "under maintenance" }).waitFor();
   },
@@ -128,7 +128,7 @@ const tests = {
     // Browsers tell where something is dragged to when it moves there.
     await row(2).hover();
     await page.mouse.up();
-    await page.getByRole("heading", { name: "Move tenant-010-db-3:3306" }).waitFor();
+    await page.getByRole("heading", { name: "Change the replication source of tenant-010-db-3:3306" }).waitFor();
     await page.getByRole("button", { name: "Cancel" }).click();
     await page.locator("#servers", { hasText: "under maintenance" }).waitFor();
 

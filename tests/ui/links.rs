@@ -85,7 +85,7 @@ async fn pagination_links_reach_the_whole_history() {
     }
     assert_eq!((told, path.as_str()), (vec![25, 200, 5], "/web/history?q=prod/shop&skip=225"));
     let all = words(&read(&pages, "/web/history").await);
-    assert!(all.contains("billing-4") && all.contains("31 older ones"), "{all}");
+    assert!(all.contains("billing-4") && all.contains("Older entries (31)"), "{all}");
 }
 
 #[tokio::test]

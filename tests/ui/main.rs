@@ -81,7 +81,7 @@ async fn overview_lists_the_most_urgent_clusters_first() {
     let place = |what: &str| text.find(what).unwrap_or_else(|| panic!("no {what} in {text}"));
     let order = ["billing prod", "crm prod", "wiki prod", "mail prod", "tenant-005 prod"].map(place);
     assert!(order.is_sorted(), "{text}");
-    let told = regex::Regex::new(r"DeadPrimary for \d+s under way, promoting the new primary").unwrap();
+    let told = regex::Regex::new(r"DeadPrimary for \d+s in progress, promoting the new primary").unwrap();
     assert!(told.is_match(&text), "{text}");
     assert!(text.contains("Paused"), "{text}");
 }
@@ -100,18 +100,18 @@ async fn cluster_page_uses_the_same_text_as_the_plugin() {
     let text = words(&read(&pages, "/web/clusters/prod/crm").await);
     for told in [
         "warning : NotReplicating for 12m",
-        "its applier is stopped: error 1062: Duplicate entry",
+        "applier thread is stopped: error 1062: Duplicate entry",
         "If the primary died now, Baton would fail over:",
         "└─ crm-db-4:3306",
         "42 s",
-        "What holds Baton back",
+        "Restrictions on automatic failover",
     ] {
-        assert_eq!(text.contains(told), told != "What holds Baton back", "{told}: {text}");
+        assert_eq!(text.contains(told), told != "Restrictions on automatic failover", "{told}: {text}");
     }
     let text = words(&read(&pages, "/web/clusters/prod/mail").await);
-    assert!(text.contains("the cluster is paused: kubectl baton resume mail ends that"), "{text}");
+    assert!(text.contains("the cluster is paused; resume it with kubectl baton -n prod resume mail"), "{text}");
     let (status, text) = answer(&pages, Request::get("/web/clusters/prod/none").body(Body::empty()).unwrap()).await;
-    assert!(status == 404 && text.contains("no such cluster"), "{text}");
+    assert!(status == 404 && text.contains("The cluster or failover does not exist"), "{text}");
 }
 
 #[tokio::test]
@@ -119,18 +119,18 @@ async fn recovery_page_shows_a_timeline() {
     let pages = pages(&World::of(5));
     let text = words(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
     for told in [
-        "shop-db-2:3306 accepted writes after 740 ms; nothing acknowledged was lost",
-        "-120 ms seen shop-db-2:3306: its receiver tries to connect with error 2003",
-        "740 ms reached clients can write again",
+        "shop-db-2:3306 became the writable primary after 740 ms; no confirmed write was lost",
+        "-120 ms observed shop-db-2:3306: its receiver tries to connect with error 2003",
+        "740 ms milestone writes possible again",
         "1.30 s failed Repoint on shop-db-4:3306 failed after 112 ms: lost connection",
-        "shop-db-3:3306 could have become the primary: rule Neutral, lacks 4 transactions",
+        "shop-db-3:3306 was eligible: rule Neutral, lacks 4 transactions",
         "page-somebody on PostFailover: Failed",
     ] {
         assert!(text.contains(told), "{told}: {text}");
     }
     assert!(words(&read(&pages, "/web/history").await).contains("shop-4 shop"));
     assert!(words(&read(&pages, "/web/operator").await).contains("baton-0"));
-    assert!(words(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary of billing-db-1:3306"));
+    assert!(words(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary on billing-db-1:3306"));
 }
 
 /// Names and error messages come from MySQL servers and are untrusted, so pages must escape them.
@@ -192,29 +192,34 @@ async fn plans_describe_the_action_and_change_nothing() {
     let pages = pages(&world);
     for (name, asked, told, possible) in [
         ("mail", json!({ "act": "resume" }), "Flux manages mail", true),
-        ("shop", json!({ "act": "switchover" }), "dry run: shop-db-1:3306 could hand over to", true),
+        ("shop", json!({ "act": "switchover" }), "dry run passed: Baton can switch over from shop-db-1:3306 to", true),
         ("billing", json!({ "act": "switchover" }), "FAILED", false),
-        ("shop", json!({ "act": "failover", "server": "shop-db-2:3306" }), "shop-db-1:3306 accepts writes", true),
+        ("shop", json!({ "act": "failover", "server": "shop-db-2:3306" }), "shop-db-1:3306 is writable", true),
         ("shop", json!({ "act": "move", "server": "shop-db-3:3306", "source": "shop-db-2:3306" }), "✓ ok", true),
         (
             "shop",
             json!({ "act": "move", "server": "shop-db-2:3306", "source": "shop-db-5:3306" }),
-            "replicates from it",
+            "shop-db-5:3306 replicates from this server",
             false,
         ),
         (
             "shop",
             json!({ "act": "move", "server": "shop-db-1:3306", "source": "shop-db-5:3306" }),
-            "it is the primary",
+            "the server is the primary",
             false,
         ),
         ("shop", json!({ "act": "move", "server": "shop-db-3:3306" }), "choose a server", false),
-        ("shop", json!({ "act": "maintain", "server": "shop-db-3:3306" }), "neither replaced nor promoted", true),
-        ("shop", json!({ "act": "pause" }), "does nothing by itself", true),
+        (
+            "shop",
+            json!({ "act": "maintain", "server": "shop-db-3:3306" }),
+            "does not promote shop-db-3:3306, and does not replace it",
+            true,
+        ),
+        ("shop", json!({ "act": "pause" }), "takes no automatic action", true),
     ] {
         let (status, text) = post(&pages, &format!("{name}/plan"), asked.clone()).await;
         assert!(status == 200 && text.contains(told), "{asked}: {text}");
-        assert_eq!(!text.contains(" disabled"), possible, "{asked}: {text}");
+        assert_eq!(!text.contains(" disabled>"), possible, "{asked}: {text}");
     }
     assert_eq!(world.asked(), "");
 }
@@ -256,7 +261,7 @@ async fn actions_make_the_same_requests_as_the_plugin() {
         json!({ "act": "maintain", "server": server, "minutes": "-1", "reason": "disk" }),
         json!({ "act": "maintain", "server": "nobody:3306", "minutes": "30", "reason": "disk" }),
     ] {
-        assert!(post(&pages, "shop/do", asked).await.1.contains("Not done"));
+        assert!(post(&pages, "shop/do", asked).await.1.contains("Not completed"));
     }
     assert_eq!(world.asked(), "");
 }
@@ -268,7 +273,7 @@ async fn history_lists_operations_with_their_requester() {
     post(&pages, "shop/do", moved).await;
     for path in ["/web/history", "/web/clusters/prod/shop"] {
         let text = words(&read(&pages, path).await);
-        let told = text.find("Relocate of shop-db-3:3306 below shop-db-2:3306 Succeeded new disk (web page)");
+        let told = text.find("Relocate on shop-db-3:3306 to source shop-db-2:3306 Succeeded new disk (web page)");
         assert!(told.is_some() && told < text.find("shop-4"), "{path}: {text}");
     }
 }
@@ -297,7 +302,7 @@ async fn recovery_in_cooldown_has_an_acknowledge_button() {
     let world = World::of(5);
     world.made().get_mut(&key("shop")).unwrap().records = vec![failover("shop", "Succeeded", 5)];
     let pages = pages(&world);
-    let held = "shop-4 holds the next automatic failover back";
+    let held = "failover shop-4 started a";
     let button = "data-act=\"acknowledge\" data-record=\"shop-4\"";
     let page = read(&pages, "/web/clusters/prod/shop").await;
     assert!(page.contains(held) && page.contains(button), "{page}");

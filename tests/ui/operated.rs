@@ -52,22 +52,22 @@ async fn operation_plan_applies_the_operators_checks() {
     }
     let pages = pages(&world);
     for (cluster, act, number, told, possible) in [
-        ("shop", "StopReplica", 4, "first StopReplication on shop-db-4:3306", true),
-        ("shop", "Detach", 4, "first ForgetSource on shop-db-4:3306", true),
-        ("shop", "Relocate", 4, "it is so already", true),
-        ("shop", "Regroup", 1, "first Repoint on shop-db-3:3306", true),
-        ("shop", "SetReadOnly", 1, "first SetReadOnly on shop-db-1:3306", true),
-        ("shop", "SetWritable", 3, "only the primary accepts writes", false),
-        ("shop", "SkipTransaction", 3, "its applier did not stop with an error", false),
-        ("shop", "StopReplica", 9, "shop-db-9:3306 is no server of this cluster", false),
-        ("crm", "InjectEmpty", 4, "first InjectEmpty on crm-db-1:3306", true),
-        ("crm", "StartReplica", 3, "first StartReplication on crm-db-3:3306", true),
-        ("crm", "SkipTransaction", 3, "first SkipTransaction on crm-db-3:3306", true),
+        ("shop", "StopReplica", 4, "beginning with StopReplication on shop-db-4:3306", true),
+        ("shop", "Detach", 4, "beginning with ForgetSource on shop-db-4:3306", true),
+        ("shop", "Relocate", 4, "the server is already in the requested state", true),
+        ("shop", "Regroup", 1, "beginning with Repoint on shop-db-3:3306", true),
+        ("shop", "SetReadOnly", 1, "beginning with SetReadOnly on shop-db-1:3306", true),
+        ("shop", "SetWritable", 3, "only the primary can be made writable", false),
+        ("shop", "SkipTransaction", 3, "the applier thread has not stopped with an error", false),
+        ("shop", "StopReplica", 9, "shop-db-9:3306 is not a server of this cluster", false),
+        ("crm", "InjectEmpty", 4, "beginning with InjectEmpty on crm-db-1:3306", true),
+        ("crm", "StartReplica", 3, "beginning with StartReplication on crm-db-3:3306", true),
+        ("crm", "SkipTransaction", 3, "beginning with SkipTransaction on crm-db-3:3306", true),
     ] {
         let asked = json!({ "act": act, "server": format!("{cluster}-db-{number}:3306") });
         let (_, plan) = post(&pages, &format!("{cluster}/plan"), asked.clone()).await;
         assert!(plan.contains(told) && plan.contains(&format!("value=\"{act}\"")), "{asked}: {plan}");
-        assert_eq!(!plan.contains(" disabled"), possible, "{asked}: {plan}");
+        assert_eq!(!plan.contains(" disabled>"), possible, "{asked}: {plan}");
         assert_eq!(world.asked(), "", "{asked}");
         if possible {
             let (_, done) = post(&pages, &format!("{cluster}/do"), asked.clone()).await;
@@ -96,5 +96,5 @@ async fn operator_page_pauses_and_resumes_all_clusters() {
         assert!(page.contains(after), "{page}");
     }
     let (_, refused) = send(&pages, "/web/operator/do", json!({ "act": "failover" })).await;
-    assert!(refused.contains("Not done") && world.asked().is_empty(), "{refused}");
+    assert!(refused.contains("Not completed") && world.asked().is_empty(), "{refused}");
 }

@@ -27,7 +27,7 @@ async fn audit_page_lists_every_change_with_its_requester() {
     }
     let moved = json!({ "act": "move", "server": "shop-db-3:3306", "source": "shop-db-2:3306" });
     post(&pages, "shop/do", moved).await;
-    let ann = "asked for by ann at 192.0.2.7";
+    let ann = "requested by ann at 192.0.2.7";
     let all = words(&read(&pages, "/web/audit").await);
     for (what, told) in [
         ("begin-downtime prod/shop", "shop-db-3:3306 owner: bob, reason: disk, until"),
@@ -35,8 +35,8 @@ async fn audit_page_lists_every_change_with_its_requester() {
         ("put-instance-tag prod/shop", &*format!("shop-db-5:3306 role=reports; {ann}")),
         ("set-cluster-alias prod/crm", &*format!("prod/crm; sales; {ann}")),
         ("disable-global-recoveries all", &*format!("all clusters; {ann}")),
-        ("Relocate prod/shop", "to shop-db-2:3306; asked for by web page; Succeeded"),
-        ("DeadPrimary prod/shop", "shop-db-2:3306 accepted writes after 740 ms"),
+        ("Relocate prod/shop", "to shop-db-2:3306; requested by web page; Succeeded"),
+        ("DeadPrimary prod/shop", "shop-db-2:3306 became the writable primary after 740 ms"),
     ] {
         assert!(all.contains(what) && all.contains(told), "{what}, {told}: {all}");
     }
@@ -67,8 +67,9 @@ async fn downtime_from_the_api_is_shown_with_its_owner_and_reason() {
     let world = World::of(5);
     read(&api(&world), "/api/begin-downtime/shop-db-1/3306/bob/disk/1h").await;
     let text = words(&read(&pages(&world), "/web/clusters/prod/shop").await);
-    let (_, held) = text.split_once("What holds Baton back shop-db-1:3306: under maintenance for ").expect(&text);
-    assert!(held.contains("more, neither replaced nor promoted: disk (bob)"), "{text}");
+    let (_, held) =
+        text.split_once("Restrictions on automatic failover shop-db-1:3306: under maintenance (").expect(&text);
+    assert!(held.contains("left), so excluded from promotion and automatic failover: disk (bob)"), "{text}");
 }
 
 #[tokio::test]
@@ -77,10 +78,10 @@ async fn global_pause_is_shown_and_outlasts_resuming_one_cluster() {
     world.change("mail", |made| made.policy.all_paused = Some(all.to_owned()));
     let pages = pages(&world);
     let text = words(&read(&pages, "/web/clusters/prod/mail").await);
-    assert!(text.contains(&format!("What holds Baton back {all}")), "{text}");
+    assert!(text.contains(&format!("Restrictions on automatic failover {all}")), "{text}");
     let (_, plan) = post(&pages, "mail/plan", json!({ "act": "resume" })).await;
-    assert!(plan.contains("This still holds Baton back") && plan.contains(all), "{plan}");
-    assert!(!plan.contains("the cluster is paused") && !plan.contains("Baton acts again"), "{plan}");
+    assert!(plan.contains("Remaining restrictions on automatic failover") && plan.contains(all), "{plan}");
+    assert!(!plan.contains("the cluster is paused") && !plan.contains("Automatic actions are enabled again"), "{plan}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,13 +90,13 @@ async fn failover_plan_warns_of_failed_checks_but_allows_forcing() {
     let pages = pages(&world);
     let planned = async |server: &str, told: &str, fine: bool| {
         let (_, plan) = post(&pages, "shop/plan", json!({ "act": "failover", "server": server })).await;
-        assert!(plan.contains(told) && !plan.contains(" disabled"), "{server}: {plan}");
-        let warns = ["FAILED", "although the check fails"].map(|text| plan.contains(text));
+        assert!(plan.contains(told) && !plan.contains(" disabled>"), "{server}: {plan}");
+        let warns = ["FAILED", "despite the failed check"].map(|text| plan.contains(text));
         assert_eq!(warns, [!fine; 2], "{server}: {plan}");
     };
-    planned("", "it can begin now", true).await;
-    planned("shop-db-2:3306", "it can begin now", true).await;
-    planned("shop-db-5:3306", "cannot become primary: it is no replica of the primary", false).await;
+    planned("", "ready to start", true).await;
+    planned("shop-db-2:3306", "ready to start", true).await;
+    planned("shop-db-5:3306", "cannot be promoted: the server is not a direct replica of the primary", false).await;
     planned("shop db", "port is not a number", false).await;
     let unfinished = |record: Option<&str>| {
         let mut clusters = world.made();
@@ -103,14 +104,14 @@ async fn failover_plan_warns_of_failed_checks_but_allows_forcing() {
         Arc::make_mut(picture).history.unfinished = record.map(str::to_owned);
     };
     unfinished(Some("shop-5"));
-    planned("", "another recovery is under way", false).await;
+    planned("", "another failover or switchover is in progress", false).await;
     unfinished(None);
     world.unled.store(true, Ordering::Relaxed);
-    planned("", "no replica of the operator leads now", false).await;
+    planned("", "the operator has no leader", false).await;
 }
 
 #[tokio::test]
 async fn recovery_page_names_the_command_for_hook_logs() {
     let text = words(&read(&pages(&World::of(5)), "/web/clusters/prod/shop/recoveries/shop-4").await);
-    assert!(text.contains("kubectl baton logs shop-4 prints all that they said"), "{text}");
+    assert!(text.contains("Show it with kubectl baton -n prod logs shop-4"), "{text}");
 }
