@@ -39,7 +39,7 @@ async fn replication_account_is_read_from_a_mysql_replica(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let known = series.version().flavor == Flavor::MySql;
     let account = known.then(|| ("repl".to_owned(), "repl".to_owned()));
-    assert_eq!(shown(&topology.servers[0]).await, None, "{series:?}: it has no channel");
+    assert_eq!(shown(&topology.servers[0]).await, None, "{series:?}: the primary has no replication channel");
     assert_eq!(shown(&topology.servers[1]).await, account, "{series:?}");
 }
 

@@ -175,12 +175,12 @@ async fn fence_confirms_no_waiting_commit(series: Series) {
         }));
     }
     tokio::time::sleep(Duration::from_millis(500)).await;
-    assert!(stuck.iter().all(|commit| !commit.is_finished()), "the commits wait for an acknowledgement");
+    assert!(stuck.iter().all(|commit| !commit.is_finished()), "the commits must wait for a semi-sync ACK");
     let fenced = acts.act(&addrs[0], Action::Fence).await;
     assert!(fenced.settings.offline_mode && fenced.settings.super_read_only);
     for commit in stuck {
         let outcome = tokio::time::timeout(Duration::from_secs(3), commit).await.unwrap().unwrap();
-        assert!(outcome.is_err(), "nobody is told that the write is safe");
+        assert!(outcome.is_err(), "fencing must not confirm the commit to the client");
     }
     let back = acts.act(&addrs[0], Action::SetReadOnly).await;
     assert!(!back.settings.offline_mode && !back.settings.writable());
@@ -229,7 +229,7 @@ async fn empty_commit_releases_commits_waiting_for_a_semi_sync_ack() {
     assert!(tries > 0 && !stuck.is_finished());
     acts.act(&addrs[1], Action::Acknowledge { on: true }).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
-    assert!(!stuck.is_finished(), "the acker has had it since before");
+    assert!(!stuck.is_finished(), "a replica sends no ACK for a transaction that it received before it reconnected");
     acts.act(&addrs[0], Action::EmptyCommit).await;
     tokio::time::timeout(Duration::from_secs(3), stuck).await.unwrap().unwrap().unwrap();
 }
@@ -264,7 +264,7 @@ async fn local_writes_on_mariadb_replica_do_not_hide_unapplied_transactions() {
         let seen = acts.act(replica.addr(), Action::Look).await;
         Ok(!seen.channels[0].drained(&seen.executed))
     };
-    eventually("the row waits to be applied", Duration::from_secs(10), waits).await.unwrap();
+    eventually("the row is received but not applied", Duration::from_secs(10), waits).await.unwrap();
     let refused = acts.try_act(replica.addr(), Action::ForgetSource).await;
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{refused:?}");
 }
@@ -286,7 +286,7 @@ async fn mariadb_threads_are_not_started_if_relay_logs_would_be_discarded() {
         let seen = acts.act(replica.addr(), Action::Look).await;
         Ok(seen.channels[0].applier_error.is_some() && !seen.channels[0].drained(&seen.executed))
     };
-    eventually("its applier has stopped", Duration::from_secs(10), stopped).await.unwrap();
+    eventually("the applier thread has stopped with an error", Duration::from_secs(10), stopped).await.unwrap();
     replica.query("STOP SLAVE IO_THREAD").await.unwrap();
     let starts = [Action::StartReceiver, Action::RestartReceiver, Action::StartApplier, Action::StartReplication];
     for action in starts.into_iter().chain([Action::SkipTransaction, Action::Acknowledge { on: true }]) {
@@ -294,5 +294,9 @@ async fn mariadb_threads_are_not_started_if_relay_logs_would_be_discarded() {
         let refused = acts.try_act(replica.addr(), action).await;
         assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{name}: {refused:?}");
     }
-    assert_eq!(replica.value("SELECT @@global.sql_slave_skip_counter").await.unwrap(), "0", "none is left out later");
+    assert_eq!(
+        replica.value("SELECT @@global.sql_slave_skip_counter").await.unwrap(),
+        "0",
+        "no later transaction may be skipped"
+    );
 }

@@ -48,7 +48,7 @@ async fn saturated(series: Series, options_of: impl Fn(u16) -> Vec<String>, gran
     session.query_drop("SET GLOBAL max_connections = 10").await.unwrap();
     session.query_drop(end).await.unwrap();
     let (seen, took, _) = watched.until(full).await;
-    assert!(seen.is_ok(), "it is looked at all the same");
+    assert!(seen.is_ok(), "the probe must succeed through the admin port");
     assert!(took < Duration::from_secs(20), "{took:?}");
     // A new watch cannot use the admin port, because only an earlier successful connection reveals it.
     let stranger = Watched::start(server.addr(), reach(), pace(100)).next().await;

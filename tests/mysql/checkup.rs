@@ -46,7 +46,11 @@ async fn unsafe_startup_settings_and_full_tables_are_reported(series: Series) {
         return;
     }
     server.query("SET GLOBAL super_read_only = ON").await.unwrap();
-    assert_eq!(found().await.open_at_start, ["skip_replica_start"], "{series:?}: nobody knows what it was before");
+    assert_eq!(
+        found().await.open_at_start,
+        ["skip_replica_start"],
+        "{series:?}: the startup value of super_read_only is unknown after SET GLOBAL"
+    );
     server.query("SET GLOBAL read_only = OFF").await.unwrap();
     for name in ["super_read_only", "skip_replica_start"] {
         server.query(&format!("SET PERSIST_ONLY {name} = ON")).await.unwrap();
@@ -87,7 +91,7 @@ async fn long_running_writes_and_table_locks_are_reported(series: Series) {
     let found = async |wanted: HolderKind| {
         let found =
             async || Ok(holders(server, "baton").await.iter().any(|one| one.kind == wanted && one.seconds >= 2));
-        eventually("it is found", Duration::from_secs(20), found).await.unwrap();
+        eventually("the probe reports the session", Duration::from_secs(20), found).await.unwrap();
     };
     tokio::select! {
         done = server.query("INSERT INTO app.t SELECT SLEEP(30)") => panic!("{series:?}: {done:?}"),
@@ -122,13 +126,17 @@ async fn long_uncommitted_transactions_are_reported(series: Series) {
     let _reader = begin("SELECT * FROM app.t").await;
     let mut batch = begin("INSERT INTO app.t VALUES (1)").await;
     let found = async || Ok(!holders(server, "least").await.is_empty());
-    eventually("it is found", Duration::from_secs(20), found).await.unwrap();
+    eventually("the probe reports the session", Duration::from_secs(20), found).await.unwrap();
     let found = holders(server, "least").await;
     let [Holder { id, seconds: 5..30, kind: HolderKind::Uncommitted }] = found[..] else {
         panic!("{series:?}: {found:?}")
     };
     assert_eq!(id, u64::from(batch.id()), "{series:?}");
-    assert_eq!(holders(server, "few").await, [], "{series:?}: who may not ask gets the rest of the look");
+    assert_eq!(
+        holders(server, "few").await,
+        [],
+        "{series:?}: without the privilege, the probe succeeds and lists no sessions"
+    );
     server.query("SET GLOBAL read_only = ON").await.unwrap();
     let refused = batch.query_drop("COMMIT").await;
     let is_1290 = matches!(&refused, Err(mysql_async::Error::Server(error)) if error.code == 1290);

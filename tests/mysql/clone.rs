@@ -71,7 +71,7 @@ async fn stop(server: &mut Server) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), ended).await.expect("mysqld goes down");
+    tokio::time::timeout(Duration::from_secs(20), ended).await.expect("mysqld must exit within 20 s");
     server.restart().await.unwrap();
 }
 
@@ -152,7 +152,10 @@ async fn cleanly_shut_down_primary_keeps_its_errant_transactions() {
     let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
     topology.servers[0].query("FLUSH BINARY LOGS").await.unwrap();
     stop(&mut topology.servers[0]).await;
-    assert!(planned(&topology, "baton").await.is_ok(), "it was killed when it had them");
+    assert!(
+        planned(&topology, "baton").await.is_ok(),
+        "the process that wrote the errant transactions was killed, so the rebuild is allowed"
+    );
     let mut topology = parted(&["--skip-replica-start=ON"]).await;
     topology.servers[0].query("FLUSH BINARY LOGS").await.unwrap();
     stop(&mut topology.servers[0]).await;
@@ -176,11 +179,11 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     let result = cloner(&topology.servers[0]).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
-    eventually("mysqld goes down", Duration::from_secs(20), ended).await.unwrap();
+    eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     let old = &topology.servers[0];
     assert_eq!(old.value("SELECT @@server_uuid").await.unwrap(), uuid);
-    assert_eq!(old.value("SELECT @@super_read_only").await.unwrap(), "1", "as its configuration says");
+    assert_eq!(old.value("SELECT @@super_read_only").await.unwrap(), "1", "the server starts with super_read_only=ON");
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2");
     assert_eq!(course_of(&topology, &plan).await, Course::Join);
 
@@ -219,21 +222,31 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
     };
     let history = "UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME LIKE 'events_statements_%'";
     old.query(history).await.unwrap();
-    refused(&Plan { uuid: "another".to_owned(), ..plan.clone() }, LEADS, "another server has its address").await;
-    refused(&plan, Mono(0), "too late").await;
+    refused(&Plan { uuid: "another".to_owned(), ..plan.clone() }, LEADS, "the address belongs to another server").await;
+    refused(&plan, Mono(0), "leadership has expired").await;
     let more = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1".parse().unwrap();
-    refused(&Plan { extra: plan.extra.union(&more), ..plan.clone() }, LEADS, "it lacks what is saved").await;
+    refused(
+        &Plan { extra: plan.extra.union(&more), ..plan.clone() },
+        LEADS,
+        "the recipient lacks an exported transaction",
+    )
+    .await;
     let mut holder = old.connect(baton::testing::servers::Account::Baton).await.unwrap();
     mysql_async::prelude::Queryable::query_drop(&mut holder, "DO GET_LOCK('baton.rebuild', 0)").await.unwrap();
-    refused(&plan, LEADS, "another operator is at it").await;
+    refused(&plan, LEADS, "another session holds the rebuild lock").await;
     mysql_async::prelude::Queryable::query_drop(&mut holder, "DO RELEASE_ALL_LOCKS(); DO GET_LOCK('baton.claim', 0)")
         .await
         .unwrap();
-    refused(&plan, LEADS, "it is about to become the primary").await;
+    refused(&plan, LEADS, "another session holds the promotion lock").await;
     drop(holder);
     let fewer = plan.extra.subtract(&plan.extra);
     let allowed = plan.allowed.subtract(&plan.extra);
-    refused(&Plan { extra: fewer, allowed, ..plan.clone() }, LEADS, "it has become more").await;
+    refused(
+        &Plan { extra: fewer, allowed, ..plan.clone() },
+        LEADS,
+        "the recipient has errant transactions that were not exported",
+    )
+    .await;
     // If the address now belongs to the new primary, that server stays writable.
     let new = &topology.servers[1];
     let result = cloner(new).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
@@ -316,9 +329,9 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     let result = recipient.overwrite(&plan, &least, LEADS, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
-    eventually("mysqld goes down", Duration::from_secs(20), ended).await.unwrap();
+    eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
     let joined = async || Ok(course_of(&topology, &plan).await == Course::Joined);
-    eventually("it replicates", Duration::from_secs(20), joined).await.unwrap();
+    eventually("the rebuilt server replicates", Duration::from_secs(20), joined).await.unwrap();
 }

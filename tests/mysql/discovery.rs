@@ -42,10 +42,14 @@ async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerA
     let dumps = async |count: &str| {
         let query = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
         let reached = async || Ok(primary.value(query).await? == count);
-        eventually("the expected connections", Duration::from_secs(30), reached).await.unwrap();
+        eventually("the expected number of Binlog Dump threads", Duration::from_secs(30), reached).await.unwrap();
     };
     dumps("1").await;
-    assert_eq!(discovered(primary.addr()).await, [ServerAddr::new("127.0.0.1", 3306).unwrap()], "the replica");
+    assert_eq!(
+        discovered(primary.addr()).await,
+        [ServerAddr::new("127.0.0.1", 3306).unwrap()],
+        "discovery must find the replica"
+    );
 
     replica.query(&series.words("STOP REPLICA")).await.unwrap();
     let gone = async || {
@@ -53,7 +57,7 @@ async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerA
         primary.query("FLUSH LOGS").await.unwrap();
         Ok(primary.query("SHOW SLAVE HOSTS").await?.is_empty())
     };
-    eventually("the replica is gone", Duration::from_secs(30), gone).await.unwrap();
+    eventually("the replica has disconnected", Duration::from_secs(30), gone).await.unwrap();
     dumps("0").await;
     // This client registers without a port.
     let mut reader = Conn::new(servers::options(primary.addr(), Account::Baton)).await.unwrap();

@@ -41,7 +41,7 @@ async fn alone(seen: &Server, primary: &Server) -> GtidSet {
         looks.push(look(server, &now).await);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    extra(&looks[0], &looks[1]).expect("the series can tell")
+    extra(&looks[0], &looks[1]).expect("this version supports detecting errant transactions")
 }
 
 fn order(server: &ServerAddr, extra: &GtidSet, folder: &Path) -> Order {
@@ -164,7 +164,7 @@ async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
         old.query(&format!("PURGE BINARY LOGS TO '{last}'")).await?;
         Ok(old.query("SHOW BINARY LOGS").await?.len() == 1)
     };
-    eventually("purged", Duration::from_secs(20), purged).await.unwrap();
+    eventually("the old binary logs are purged", Duration::from_secs(20), purged).await.unwrap();
     let empty = Folder::new().unwrap();
     let error = save(&order(old.addr(), found, empty.path())).await.unwrap_err();
     assert!(error.to_string().ends_with(&format!("has been purged on {}", old.addr())), "{error}");
@@ -220,7 +220,7 @@ async fn errant_transactions_of_a_replica_are_picked_out() {
     let files = replica.query("SHOW BINARY LOGS").await.unwrap();
     let files: Vec<String> = files.iter().map(|row| row.get(0).unwrap()).collect();
     let located = binlog::locate(replica.addr(), &options(), &found).await.unwrap();
-    assert_eq!(located, files[files.len() - 3..files.len() - 1], "the newest has none");
+    assert_eq!(located, files[files.len() - 3..files.len() - 1], "the newest binary log has no errant transaction");
     let folder = Folder::new().unwrap();
     let manifest = save(&order(replica.addr(), &found, folder.path())).await.unwrap();
     assert_eq!(manifest.transactions.parse::<GtidSet>().unwrap(), found);

@@ -54,7 +54,9 @@ impl Job {
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let wish = wish(&spec, &BTreeMap::new()).unwrap();
         let export = Export::of(&key, "uid", &wish, one).unwrap();
-        let Work::Program(program) = export.task(&key, "uid", &wish, one).work else { panic!("not Baton's program") };
+        let Work::Program(program) = export.task(&key, "uid", &wish, one).work else {
+            panic!("the export Job must run the baton binary")
+        };
         let certificate = storage.certificate().unwrap();
         let secrets = BTreeMap::from([
             (("server", "username"), "baton"),
@@ -170,7 +172,7 @@ async fn errant_transactions_are_exported_to_object_storage() {
     dying.kill().await.unwrap();
     let file = bucket.join(job.place.strip_prefix("s3://saved/").unwrap());
     let manifest = file.with_extension("json");
-    assert!(folder.path().join(file.file_name().unwrap()).exists(), "it was uploading");
+    assert!(folder.path().join(file.file_name().unwrap()).exists(), "the Job must have been killed during the upload");
     assert!(!file.exists() && !manifest.exists());
 
     let said = job.run().await.unwrap();

@@ -36,7 +36,7 @@ async fn rows_reach_all_replicas(series: Series) {
     }
     let app = topology.servers[1].connect(Account::App).await.unwrap();
     let refused = mysql_async::prelude::Queryable::query_drop(&mut { app }, "DELETE FROM app.writes").await;
-    assert!(refused.unwrap_err().to_string().contains("read-only"), "replicas take no writes");
+    assert!(refused.unwrap_err().to_string().contains("read-only"), "a replica must reject writes");
 }
 
 on_series! {
@@ -48,15 +48,15 @@ async fn reached(server: &Server) -> &'static str {
     let addr = server.addr();
     let half = Duration::from_millis(500);
     match timeout(half, TcpStream::connect((addr.host(), addr.port()))).await {
-        Err(_) => "silent",
+        Err(_) => "times out",
         Ok(Err(_)) => "refused",
-        Ok(Ok(_)) if timeout(half, server.connect(Account::App)).await.is_ok_and(|login| login.is_ok()) => "answers",
+        Ok(Ok(_)) if timeout(half, server.connect(Account::App)).await.is_ok_and(|login| login.is_ok()) => "responds",
         Ok(Ok(_)) => "hangs",
     }
 }
 
 async fn answers(server: &Server) {
-    eventually("it answers", 20 * SECOND, async || Ok(reached(server).await == "answers")).await.unwrap();
+    eventually("the server responds", 20 * SECOND, async || Ok(reached(server).await == "responds")).await.unwrap();
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn a_cut_link_is_silent_in_the_cut_direction() {
     let host = replica.host().unwrap();
     for cut in [Cut::Both, Cut::Inbound, Cut::Outbound] {
         host.cut(cut).unwrap();
-        assert_eq!(reached(replica).await, "silent", "{cut:?}");
+        assert_eq!(reached(replica).await, "times out", "{cut:?}");
         host.heal().unwrap();
         answers(replica).await;
     }
@@ -205,11 +205,11 @@ async fn writers_http_api_responds_while_writing() {
     let listens = async || Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
     eventually("the writers listen", 20 * SECOND, listens).await.unwrap();
     tokio::time::sleep(5 * SECOND).await;
-    let (status, body) = http(port, "POST", "/mark", "something").await;
+    let (status, body) = http(port, "POST", "/mark", "test-mark").await;
     assert!(status.contains("200") && body.contains("at_us"), "{status} {body}");
     let summary: Summary = serde_json::from_str(&http(port, "GET", "/history", "").await.1).unwrap();
     assert!(summary.acknowledged > 50 && summary.gaps.is_empty(), "{summary:?}");
-    assert_eq!((summary.servers, summary.marks[0].what.as_str()), (vec![address.clone()], "something"));
+    assert_eq!((summary.servers, summary.marks[0].what.as_str()), (vec![address.clone()], "test-mark"));
     for named in ["", &address] {
         let verdict: Verdict = serde_json::from_str(&http(port, "POST", "/check", named).await.1).unwrap();
         assert!(verdict.acknowledged > 50 && verdict.lost.is_empty() && verdict.unexpected.is_empty(), "{verdict:?}");

@@ -38,7 +38,8 @@ pub(super) fn statements(series: Series) -> Vec<String> {
 /// Returns the statements of the SQL block in `docs/mysql.md` that starts with `mark`.
 pub(super) fn block(mark: &str) -> Vec<String> {
     let page = include_str!("../../docs/mysql.md");
-    let block = page.split("```sql\n").find(|block| block.starts_with(mark)).expect("a block for the series");
+    let block =
+        page.split("```sql\n").find(|block| block.starts_with(mark)).expect("docs/mysql.md must have this SQL block");
     let text = block.split("```").next().unwrap();
     let statements =
         text.split(";\n").map(|statement| statement.replace(mark, "").trim().replace("'baton'@", "'least'@"));
@@ -92,7 +93,7 @@ async fn follows(acts: &Acts, replica: &ServerAddr, source: &ServerAddr) {
         channel.source.as_ref() == Some(source) && channel.receiver == Receiver::Running && channel.applier_running
     };
     let follows = async || Ok(acts.act(replica, Action::Look).await.channels.iter().any(running));
-    eventually("the replica follows the new primary", Duration::from_secs(10), follows).await.unwrap();
+    eventually("the replica replicates from the new primary", Duration::from_secs(10), follows).await.unwrap();
 }
 
 on_series! {

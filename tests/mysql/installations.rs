@@ -104,5 +104,5 @@ async fn a_channel_that_verifies_its_source_is_pointed_at_the_certified_name() {
     acts.act(replica.addr(), Action::Repoint { source: source.addr().clone(), semi_sync: None }).await;
     let connected = "SELECT COUNT(*) FROM performance_schema.threads WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%'";
     let follows = async || Ok(source.value(connected).await? == "1");
-    eventually("the replica follows its new source", Duration::from_secs(20), follows).await.unwrap();
+    eventually("the replica has connected to its new source", Duration::from_secs(20), follows).await.unwrap();
 }

@@ -14,8 +14,12 @@ use super::hung::{BUDGET, did};
 
 async fn statement_has_no_effect_after_its_deadline(series: Series) {
     let mut topology = Topology::start(&Options::new(series, 0)).await.unwrap();
-    assert_eq!(did(&mut topology, BUDGET / 10).await, (true, None), "{series:?}: in time");
-    assert_eq!(did(&mut topology, BUDGET * 2).await, (false, Some(FailureKind::Silent)), "{series:?}: too late");
+    assert_eq!(did(&mut topology, BUDGET / 10).await, (true, None), "{series:?}: before the deadline");
+    assert_eq!(
+        did(&mut topology, BUDGET * 2).await,
+        (false, Some(FailureKind::Silent)),
+        "{series:?}: after the deadline"
+    );
 }
 
 on_series! {

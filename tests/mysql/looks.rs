@@ -112,7 +112,7 @@ async fn facts(series: Series) {
     let mut watched = Watched::start(server.addr(), Reach { queries, ..options() }, pace(100));
     let known = |look: &Look| look.as_ref().is_ok_and(|seen| seen.facts.cluster_name.is_some());
     let (look, _, gap) = watched.until(known).await;
-    assert!(gap < Duration::from_secs(2), "{series:?}: looks went on: {gap:?}");
+    assert!(gap < Duration::from_secs(2), "{series:?}: a slow query delayed the probes by {gap:?}");
     let facts = look.unwrap().facts;
     // The probe that ends an action must include the query results, because a failover chooses the new primary from it.
     let acted = watched.servers.act(server.addr(), Action::StopReceiver, 5000).await.unwrap();
@@ -127,7 +127,7 @@ async fn facts(series: Series) {
     assert_eq!(server.value("SELECT COUNT(*) FROM app.meta").await.unwrap(), "2", "{series:?}");
     sleep(Duration::from_millis(500)).await;
     let running = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT SLEEP%'";
-    assert_eq!(server.value(running).await.unwrap(), "0", "{series:?}: the slow query was ended");
+    assert_eq!(server.value(running).await.unwrap(), "0", "{series:?}: the slow query must be killed");
     assert!(watched.next().await.is_ok());
 }
 
@@ -149,12 +149,16 @@ async fn server_at_max_connections_counts_as_alive() {
     server.query("SET GLOBAL max_connections = 2").await.unwrap();
     let refuses = |look: &Look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_some());
     let (seen, ..) = plain.until(refuses).await;
-    assert_eq!(seen.unwrap().refuses_new.unwrap().kind, FailureKind::Saturated, "the standing connection is served");
+    assert_eq!(
+        seen.unwrap().refuses_new.unwrap().kind,
+        FailureKind::Saturated,
+        "the existing probe connection must still work"
+    );
     let new = Watched::start(server.addr(), Reach { operator: account("plain"), ..options() }, pace(100)).next().await;
     assert_eq!(new.unwrap_err().kind, FailureKind::Saturated);
     // Retry, because the connection reserved for administrators is only free between the watch's connection attempts.
     let wider = async || Ok(server.query("SET GLOBAL max_connections = 50").await.is_ok());
-    eventually("an administrator gets in", Duration::from_secs(10), wider).await.unwrap();
+    eventually("an administrator can connect", Duration::from_secs(10), wider).await.unwrap();
     let (served, ..) = plain.until(|look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_none())).await;
     assert!(served.is_ok());
 }
@@ -189,9 +193,11 @@ async fn complete(series: Series) {
     // The applier has just started, so wait until it reaches the receiver's position.
     let even = |channel: &Channel| channel.read_position.1 > 0 && channel.read_position == channel.applied_position;
     let level = async || Ok(acts.act(topology.servers[1].addr(), Action::Look).await.channels.iter().all(even));
-    eventually("the applier is where the receiver is", Duration::from_secs(10), level).await.unwrap();
+    eventually("the applier thread has caught up with the receiver thread", Duration::from_secs(10), level)
+        .await
+        .unwrap();
     let seen: Observation = *acts.act(topology.servers[1].addr(), Action::Look).await;
-    assert_eq!(seen.identity.reported, None, "{series:?}: no address, so none");
+    assert_eq!(seen.identity.reported, None, "{series:?}: an invalid report_host must be ignored");
     assert_eq!(seen.identity.server_id, 2);
     assert!(!seen.identity.hostname.is_empty() && !seen.identity.uuid.is_empty());
     let settings = &seen.settings;

@@ -1,5 +1,5 @@
 //! Tests of the MySQL adapter against real servers of each release series: probes, actions and failure classification.
-#![allow(clippy::print_stdout, reason = "how long things took is printed")]
+#![allow(clippy::print_stdout, reason = "the tests print timings")]
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod account;

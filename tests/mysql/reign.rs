@@ -141,12 +141,12 @@ async fn fence_disconnects_clients(series: Series) {
     let fenced = acts.act(server.addr(), Action::Fence).await;
     assert!(!fenced.settings.writable(), "{series:?}");
     let ended = timeout(3 * SECOND, client.query_drop("SELECT 1")).await.unwrap();
-    assert!(ended.is_err(), "{series:?}: the session is gone");
+    assert!(ended.is_err(), "{series:?}: fencing must kill the client session");
     // Fencing is idempotent. `SetReadOnly` then turns `offline_mode` off, so that clients can read again.
     acts.act(server.addr(), Action::Fence).await;
     let open = acts.act(server.addr(), Action::SetReadOnly).await;
     assert!(open.settings.read_only && !open.settings.offline_mode, "{series:?}");
-    eventually("clients read again", 5 * SECOND, async || Ok(server.connect(Account::App).await.is_ok()))
+    eventually("clients can connect again", 5 * SECOND, async || Ok(server.connect(Account::App).await.is_ok()))
         .await
         .unwrap();
 }
@@ -167,7 +167,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
     let acts = Acts::new(options());
     acts.act(&addrs[0], Action::SemiSyncSource { on: true, wait_count: 1 }).await;
     acts.act(&addrs[1], Action::RestartReceiver).await;
-    eventually("the replica acknowledges", 10 * SECOND, async || {
+    eventually("the semi-sync replica has connected", 10 * SECOND, async || {
         Ok(acts.act(&addrs[0], Action::Look).await.semi_sync.source.is_some_and(|source| source.clients == 1))
     })
     .await
@@ -185,7 +185,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
         })
     });
     let clients: Vec<_> = clients.collect();
-    eventually("a commit waits", 5 * SECOND, async || {
+    eventually("a commit waits for a semi-sync ACK", 5 * SECOND, async || {
         Ok(acts.act(&addrs[0], Action::Look).await.semi_sync.source.is_some_and(|source| source.waiting > 0))
     })
     .await
@@ -194,7 +194,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
     assert!(!fenced.settings.writable());
     sleep(SECOND / 2).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    assert_eq!(told.load(Ordering::SeqCst), 0, "nobody is told that a write is safe");
+    assert_eq!(told.load(Ordering::SeqCst), 0, "fencing must not confirm any commit to a client");
 }
 
 /// Setting `super_read_only` takes two locks. A server that got only the first is already `read_only`, so the failure
@@ -241,12 +241,15 @@ async fn disabling_semi_sync_source_releases_a_stalled_applier() {
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
     let executed = acts.act(&addrs[0], Action::Look).await.executed;
     let wait = Action::WaitApplied { set: executed.clone(), wait_ms: 700 };
-    assert!(!acts.act(&addrs[1], wait.clone()).await.executed.contains(&executed), "the applier waits for acks");
+    assert!(
+        !acts.act(&addrs[1], wait.clone()).await.executed.contains(&executed),
+        "the applier thread must wait for semi-sync ACKs"
+    );
     acts.act(&addrs[1], Action::SemiSyncSource { on: false, wait_count: 0 }).await;
     assert!(acts.act(&addrs[1], wait).await.executed.contains(&executed));
     let off = acts.act(&addrs[1], Action::SemiSyncReplica { on: false }).await;
     assert_eq!(off.semi_sync.replica_enabled, Some(false));
-    assert!(off.semi_sync.replica_active, "until the receiver starts anew");
+    assert!(off.semi_sync.replica_active, "semi-sync stays active until the receiver thread restarts");
     acts.act(&addrs[1], Action::RestartReceiver).await;
     topology.replicating(&topology.servers[1]).await.unwrap();
     assert!(!acts.act(&addrs[1], Action::Look).await.semi_sync.replica_active);
@@ -302,8 +305,8 @@ async fn taking_the_promotion_lock_kills_standby_sessions() {
     let addr = topology.servers[1].addr();
     let mut ready = Session::connect(addr, &options(), &Known::default(), "baton/act", 5000).await.unwrap();
     // Every standby session runs this query before it is stored, which tags it with epoch 0.
-    ready.query("rehearse a claim", claimants(ready.version), 1, 5000).await.unwrap();
-    ready.query("a question", "SELECT 1", 1, 5000).await.unwrap();
+    ready.query("list promotion sessions", claimants(ready.version), 1, 5000).await.unwrap();
+    ready.query("SELECT 1", "SELECT 1", 1, 5000).await.unwrap();
     Acts::new(options()).act(addr, claim(1)).await;
-    assert!(ready.query("a question", "SELECT 1", 1, 5000).await.is_err());
+    assert!(ready.query("SELECT 1", "SELECT 1", 1, 5000).await.is_err());
 }

@@ -1,6 +1,6 @@
 //! Tests the failure of an intermediate source in a replication chain. Its replicas switch to another source within
 //! seconds and lose no transactions.
-#![allow(clippy::print_stdout, reason = "how long it took is printed")]
+#![allow(clippy::print_stdout, reason = "the test prints timings")]
 
 use std::time::{Duration, Instant};
 
@@ -56,18 +56,20 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
     let (_, mut topology) = chain(series, 3).await;
     let addrs = topology.addresses();
     let whole = Whole::start(policy(&topology), &addrs[0], 7);
-    whole.until("well", |view| follow(view, &addrs[2..], &addrs[1]) && view.replicating.value == Some(true)).await;
+    whole
+        .until("replicating", |view| follow(view, &addrs[2..], &addrs[1]) && view.replicating.value == Some(true))
+        .await;
     topology.servers[0].query("INSERT INTO app.t VALUES (1)").await.unwrap();
     topology.servers[1].crash().unwrap();
     let died = Instant::now();
     topology.servers[0].query("INSERT INTO app.t VALUES (2)").await.unwrap();
     for replica in &topology.servers[2..] {
-        eventually("what was written meanwhile is there", Duration::from_secs(60), async || {
+        eventually("the replica has the row that was written after the crash", Duration::from_secs(60), async || {
             Ok(replica.value("SELECT COUNT(*) FROM app.t").await? == "2")
         })
         .await
         .unwrap_or_else(|error| panic!("{error}: {:#?}", whole.view.borrow()));
-        println!("{series:?}: {} has it {} ms after the death", replica.addr(), died.elapsed().as_millis());
+        println!("{series:?}: {} had the row {} ms after the crash", replica.addr(), died.elapsed().as_millis());
     }
     // The two orphaned replicas have no other server close to them, so one replicates from the primary and the other
     // from that replica.
@@ -77,7 +79,7 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
                 || follow(view, &addrs[3..], &addrs[0]) && follow(view, &addrs[2..3], &addrs[3])
         })
         .await;
-    eventually("the record is closed", Duration::from_secs(30), async || {
+    eventually("the relocation has finished", Duration::from_secs(30), async || {
         Ok(whole.world.records.lock().unwrap().iter().all(|record| record.phase.finished()))
     })
     .await
@@ -90,7 +92,7 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
     println!("{series:?}: {:?}", record.timings);
     // When the failed server returns, it still replicates from the primary, and no further relocation starts.
     topology.servers[1].restart().await.unwrap();
-    whole.until("back", |view| view.replicating.value == Some(true)).await;
+    whole.until("replicating again", |view| view.replicating.value == Some(true)).await;
     assert_eq!(whole.world.records.lock().unwrap().len(), 1);
 }
 

@@ -28,7 +28,7 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     let mut wanted = policy(&topology);
     wanted.repair_replicas = true;
     let whole = Whole::start(wanted, &addrs[0], 1);
-    whole.until("well", |view| view.replicating.value == Some(true)).await;
+    whole.until("replicating", |view| view.replicating.value == Some(true)).await;
 
     stopped.query("STOP REPLICA").await.unwrap();
     // Insert an unlogged row on the replica, which conflicts with the primary's next insert.
@@ -49,7 +49,7 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     primary.query("INSERT INTO app.t VALUES (1)").await.unwrap();
     open.query("SET GLOBAL read_only = OFF").await.unwrap();
 
-    eventually("what was stopped and what was open is repaired", Duration::from_secs(60), async || {
+    eventually("the stopped replica and the writable replica are repaired", Duration::from_secs(60), async || {
         let rows = stopped.value("SELECT COUNT(*) FROM app.t").await?;
         let closed = open.value("SELECT @@global.super_read_only").await?;
         Ok((rows.as_str(), closed.as_str()) == ("1", "1"))
@@ -57,7 +57,7 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     .await
     .unwrap_or_else(|error| panic!("{error}: {:?}", whole.world.acts.lock().unwrap()));
     whole
-        .until("told", |view| {
+        .until("reporting the applier error", |view| {
             view.servers.iter().any(|server| {
                 let problems = server.problems.join(" ");
                 server.addr == addrs[3]

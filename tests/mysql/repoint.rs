@@ -47,7 +47,7 @@ async fn moves(series: Series) {
     assert_eq!(channel.source.as_ref(), Some(&addrs[1]), "{series:?}");
     assert_eq!((channel.heartbeat_interval_ms, channel.connect_retry_s), (Some(700), 3), "{series:?}");
     assert!(channel.auto_position);
-    assert_eq!(channel.tls, tls, "{series:?}: TLS stays as it was");
+    assert_eq!(channel.tls, tls, "{series:?}: the TLS setting must not change");
     topology.replicating(&topology.servers[2]).await.unwrap();
 
     let refused = without_account.try_act(&addrs[0], repoint(&addrs[1])).await;
@@ -66,7 +66,7 @@ async fn moves(series: Series) {
     topology.servers[1].query("SET GLOBAL read_only = OFF").await.unwrap();
     topology.servers[1].query("INSERT INTO app.t VALUES (7)").await.unwrap();
     for server in [&topology.servers[0], &topology.servers[2]] {
-        eventually("the row is there", Duration::from_secs(10), async || {
+        eventually("the row has replicated", Duration::from_secs(10), async || {
             Ok(server.value("SELECT id FROM app.t").await? == "7")
         })
         .await
@@ -131,7 +131,7 @@ async fn delayed_replica_keeps_its_relay_logs_when_repointed() {
     primary.query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
     primary.query("INSERT INTO app.t VALUES (1)").await.unwrap();
     topology.caught_up(sibling, primary).await.unwrap();
-    received("it has what it does not apply", &*acts.act(&addrs[0], Action::Look).await).await;
+    received("the delayed replica has received the transactions", &*acts.act(&addrs[0], Action::Look).await).await;
 
     let stopped = acts.act(&addrs[2], Action::StopReceiver).await;
     assert!(stopped.moves_undrained() && !stopped.channels[0].drained(&stopped.executed), "{stopped:?}");
@@ -141,7 +141,11 @@ async fn delayed_replica_keeps_its_relay_logs_when_repointed() {
     sibling.query("SET GLOBAL super_read_only = OFF").await.unwrap();
     sibling.query("SET GLOBAL read_only = OFF").await.unwrap();
     sibling.query("INSERT INTO app.t VALUES (7)").await.unwrap();
-    received("it has what the new source wrote", &*acts.act(&addrs[1], Action::Look).await).await;
+    received(
+        "the delayed replica has received the transactions of its new source",
+        &*acts.act(&addrs[1], Action::Look).await,
+    )
+    .await;
 
     delay(0).await;
     topology.caught_up(delayed, sibling).await.unwrap();
@@ -165,7 +169,7 @@ async fn threads(series: Series) {
     topology.replicating(&topology.servers[1]).await.unwrap();
     // The receiver reports that it is connected before it requests the first event, so wait for the new dump thread.
     let anew = async || Ok(topology.servers[0].value(threads).await? != before);
-    eventually("it connected anew", Duration::from_secs(5), anew).await.unwrap();
+    eventually("the receiver thread has reconnected", Duration::from_secs(5), anew).await.unwrap();
     assert!(acts.act(&addrs[0], Action::StopReceiver).await.channels.is_empty());
     assert!(acts.act(&addrs[0], Action::StartApplier).await.channels.is_empty());
 
@@ -214,12 +218,15 @@ async fn partially_received_transaction_is_discarded(series: Series) {
     let mut read = start;
     let begun = Instant::now();
     while read < start + 5_000_000 {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{series:?}: nothing was received");
+        assert!(
+            begun.elapsed() < Duration::from_secs(30),
+            "{series:?}: the replica received less than 5 MB of the transaction"
+        );
         read = acts.act(&addrs[1], Action::Look).await.channels[0].read_position.1;
     }
     topology.servers[0].crash().unwrap();
     drop(big.await);
-    assert!(read < start + 79_000_000, "{series:?}: all of it was received");
+    assert!(read < start + 79_000_000, "{series:?}: the replica received the whole transaction before the crash");
     for addr in &addrs[1..] {
         acts.act(addr, Action::StopReceiver).await;
     }
@@ -333,7 +340,7 @@ async fn passwords_with_special_characters_are_quoted_and_never_printed(series: 
     topology.caught_up(&topology.servers[1], &topology.servers[0]).await.unwrap();
     let odd = Account { user: "odd".to_owned(), password: password.into() };
     let reach = Reach { replication: Some(odd.clone()), ..options() };
-    assert!(!format!("{reach:?}").contains("$(id)"), "no secret is printed");
+    assert!(!format!("{reach:?}").contains("$(id)"), "Debug output must not contain the password");
     Acts::new(reach).act(&addrs[1], repoint(&addrs[0])).await;
     topology.replicating(&topology.servers[1]).await.unwrap();
     let wrong = Acts::new(Reach { operator: Account { user: "nobody".to_owned(), ..odd }, ..options() });

@@ -88,7 +88,7 @@ impl Keeper {
             // The source updates its count of semi-sync replicas with a short delay.
             sleep(Duration::from_millis(30)).await;
         }
-        panic!("never at rest: {:?}", self.done);
+        panic!("semi-sync actions did not converge: {:?}", self.done);
     }
 
     fn state(&self) -> (Option<bool>, &'static str) {
@@ -127,7 +127,7 @@ async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
     keeper.writes(1).await;
     keeper.done.clear();
     assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.done, Vec::<String>::new(), "at rest");
+    assert_eq!(keeper.done, Vec::<String>::new(), "no further action is expected");
     for (change, reason) in [
         (format!("SET GLOBAL {source}_timeout = 1000"), "Timeout"),
         (format!("SET GLOBAL {source}_wait_point = 'AFTER_COMMIT'"), "WaitPoint"),
@@ -138,7 +138,7 @@ async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
         assert_eq!(keeper.state(), (Some(false), reason));
         let started = Instant::now();
         assert_eq!(keeper.settle().await, None);
-        println!("{series:?}: {change}: mended in {:?}", started.elapsed());
+        println!("{series:?}: {change}: reverted in {:?}", started.elapsed());
         assert_eq!(keeper.state(), KEPT, "{change}");
     }
     keeper.writes(2).await;
@@ -192,7 +192,7 @@ async fn loading_plugins_restores_super_read_only() {
     assert!(after.settings.super_read_only && after.settings.read_only);
     assert_eq!(after.semi_sync.replica_enabled, Some(false));
     assert!(after.semi_sync.source.is_some_and(|source| !source.enabled));
-    assert_eq!(after.executed, before.executed, "nothing of it is logged");
+    assert_eq!(after.executed, before.executed, "loading the plugins must not create a GTID");
     acts.act(&replica, Action::LoadSemiSync).await;
 }
 

@@ -70,7 +70,11 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     let server = server(series, &disk, free_port()).await;
     let (acknowledged, writing) = writer(&server).await;
     let mut watched = Watched::start(server.addr(), options(), pace(100));
-    eventually("writes", Duration::from_secs(10), async || Ok(acknowledged.load(Ordering::SeqCst) > 20)).await.unwrap();
+    eventually("the client has committed rows", Duration::from_secs(10), async || {
+        Ok(acknowledged.load(Ordering::SeqCst) > 20)
+    })
+    .await
+    .unwrap();
     assert!(watched.until(|look| commits(look).is_some()).await.0.is_ok_and(|seen| seen.settings.writable()));
 
     let frozen = disk.freeze().unwrap();
@@ -91,18 +95,20 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
         let seen = fenced.unwrap();
         assert!(seen.settings.offline_mode && !seen.settings.writable(), "{:?}", seen.settings);
         assert!(began.elapsed() < Duration::from_secs(3));
-        eventually("the client is cut off", Duration::from_secs(1), async || Ok(writing.is_finished())).await.unwrap();
+        eventually("the client is disconnected", Duration::from_secs(1), async || Ok(writing.is_finished()))
+            .await
+            .unwrap();
     } else {
-        assert!(fenced.is_err(), "{series:?}: without offline mode nothing is proven");
+        assert!(fenced.is_err(), "{series:?}: fencing cannot be confirmed without offline_mode");
     }
     let told = acknowledged.load(Ordering::SeqCst);
     drop(frozen);
     let count = async || server.value("SELECT COUNT(*) FROM app.t").await.unwrap().parse::<u64>().unwrap();
     if series.version().has_offline_mode() {
-        eventually("the commit that hung", Duration::from_secs(10), async || Ok(count().await == told + 1))
+        eventually("the hanging commit completes", Duration::from_secs(10), async || Ok(count().await == told + 1))
             .await
             .unwrap();
-        assert_eq!(acknowledged.load(Ordering::SeqCst), told, "nobody was told");
+        assert_eq!(acknowledged.load(Ordering::SeqCst), told, "the hanging commit must not be confirmed to the client");
     } else {
         let (healed, ..) = watched.until(|look| !hang(look)).await;
         assert!(healed.is_ok(), "{series:?}");
@@ -127,7 +133,7 @@ async fn a_canary_shows_a_stall_without_clients() {
         let beat = server.value("SELECT beat FROM baton.canary").await.unwrap_or_default();
         beat.parse::<u64>().unwrap_or_default()
     };
-    eventually("it sings", Duration::from_secs(10), async || Ok(beats().await > 1)).await.unwrap();
+    eventually("the canary writes", Duration::from_secs(10), async || Ok(beats().await > 1)).await.unwrap();
     let frozen = disk.freeze().unwrap();
     let mut watched = Watched::start(server.addr(), options(), pace(100));
     drop(watched.until(hang).await);
@@ -140,7 +146,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     assert_eq!(server.value(writing).await.unwrap(), "1");
     drop(frozen);
     let before = beats().await;
-    eventually("it sings again", Duration::from_secs(10), async || Ok(beats().await > before)).await.unwrap();
+    eventually("the canary writes again", Duration::from_secs(10), async || Ok(beats().await > before)).await.unwrap();
     second.abort();
     // The canary does not write to a read-only server.
     server.query("SET GLOBAL read_only = ON").await.unwrap();

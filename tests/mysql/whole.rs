@@ -90,13 +90,13 @@ impl Journal for World {
         Ok(())
     }
     async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
-        Err(JournalError::Unavailable("nobody else is here".to_owned()))
+        Err(JournalError::Unavailable("this harness does not support taking over a recovery".to_owned()))
     }
     async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
         Ok(())
     }
     async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
-        Err(JournalError::Unavailable("nobody keeps semi-sync here".to_owned()))
+        Err(JournalError::Unavailable("this harness does not persist semi-sync membership".to_owned()))
     }
 
     async fn route(&self, _: Option<&ServerAddr>) -> Result<(), JournalError> {
@@ -150,7 +150,12 @@ impl Whole {
         let started = Instant::now();
         while !self.view.borrow().as_ref().is_some_and(&holds) {
             let late = started.elapsed() > Duration::from_secs(60);
-            assert!(!late, "not {what}: {:#?}\n{:?}", self.view.borrow(), self.world.acts.lock().unwrap());
+            assert!(
+                !late,
+                "timed out waiting for the cluster to be {what}: {:#?}\n{:?}",
+                self.view.borrow(),
+                self.world.acts.lock().unwrap()
+            );
             sleep(Duration::from_millis(20)).await;
         }
         started.elapsed()

@@ -1,5 +1,6 @@
-// Uses the web page as people do. Arguments: the folder with playwright-core, the page of some clusters, that of 500.
-// With BATON_SCREENSHOTS=FOLDER it also takes pictures, for people to look at.
+// Tests the web page in Chromium. Arguments: the folder that contains playwright-core, the URL of a server with 12
+// clusters, and the URL of one with 500.
+// With BATON_SCREENSHOTS=FOLDER the script also saves screenshots for manual inspection.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -11,7 +12,7 @@ const executablePath = execSync("command -v chromium", { encoding: "utf8" }).tri
 const browser = await chromium.launch({ executablePath, timeout: 120_000 });
 const faults = [];
 
-/** A page; whatever its console complains about is a fault, a breach of the content security policy too. */
+/** Opens a page. Any console error fails the test, including a violation of the content security policy. */
 async function open(path, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options });
   const page = await context.newPage();
@@ -28,11 +29,11 @@ async function picture(name, path, options, before = async () => {}) {
   await before(page);
   if (pictures) await page.screenshot({ path: `${pictures}/${name}.png` });
   const [wide, room] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth]);
-  assert(wide <= room, `${name} is ${wide} wide and has room for ${room}`);
+  assert(wide <= room, `${name} is ${wide} px wide, but the viewport has ${room} px`);
   await page.context().close();
 }
 
-/** Does something while a page is open, and waits until the page was told that something changed. */
+/** Makes a change while a page is open, and waits until the page has received the update. */
 async function meanwhile(page, change) {
   const main = page.locator("#main");
   const before = await main.getAttribute("data-sum");
@@ -42,12 +43,12 @@ async function meanwhile(page, change) {
 
 const shop = `${few}/web/clusters/prod/shop`;
 const tests = {
-  "everything can be read without script": async () => {
+  "pages are readable without JavaScript": async () => {
     const page = await open(`${few}/`, { javaScriptEnabled: false });
     assert.equal(await page.locator("#rows tr").count(), 12);
     await page.getByRole("link", { name: "shop" }).click();
     assert(await page.getByText("If the primary died now").isVisible());
-    assert.equal(await page.locator("button:visible", { hasText: "…" }).count(), 0, "nothing that needs a script is shown");
+    assert.equal(await page.locator("button:visible", { hasText: "…" }).count(), 0, "buttons that need JavaScript must be hidden");
     await page.getByRole("link", { name: "shop-4" }).click();
     assert(await page.getByText("writes possible again").isVisible());
     await page.getByRole("searchbox").fill("tenant-007-db-2");
@@ -73,20 +74,20 @@ const tests = {
     assert(!(await page.locator("dialog").isVisible()));
   },
 
-  "a replica is moved by dragging, and the page follows": async () => {
+  "dragging a replica changes its source and updates the page": async () => {
     const page = await open(shop);
     const row = (server) => page.locator(`tr[data-server="shop-db-${server}:3306"]`);
     await row(4).locator("th").dragTo(row(2).locator("th"));
     await page.getByRole("heading", { name: "Change the replication source of shop-db-4:3306" }).waitFor();
     assert.equal(await page.getByLabel("New source").inputValue(), "shop-db-2:3306");
     await page.getByRole("button", { name: "Change source" }).click();
-    // The page may show it already, and says the same to those who cannot see the tree.
+    // Search only the dialog: the server table may already have the same text, for screen readers.
     await page.locator("dialog").getByText("shop-db-4:3306 replicates from shop-db-2:3306").waitFor();
     await page.getByRole("button", { name: "Close" }).click();
     await row(2).locator("xpath=following-sibling::tr[1]").getByText("shop-db-4:3306").waitFor();
   },
 
-  "what happens shows on a page that somebody else has open": async () => {
+  "a change appears on a page that another user has open": async () => {
     const other = await open(`${few}/web/`);
     const page = await open(`${few}/web/clusters/prod/tenant-008`);
     await page.getByRole("button", { name: "Pause…" }).click();
@@ -115,7 +116,7 @@ const tests = {
     await page.locator("#servers", { hasText: "under maintenance" }).waitFor();
   },
 
-  "nothing moves under a mouse": async () => {
+  "updates wait while a mouse button is down": async () => {
     const cluster = `${few}/web/clusters/prod/tenant-010`;
     const page = await open(cluster);
     const headers = { "content-type": "application/json", "x-baton": "page" };
@@ -125,7 +126,7 @@ const tests = {
     await page.mouse.down();
     await meanwhile(page, change({ act: "maintain", server: "tenant-010-db-2:3306", minutes: "30", reason: "new disk" }));
     await row(2).hover();
-    // Browsers tell where something is dragged to when it moves there.
+    // Hover twice, because the browser fires dragover only when the pointer moves over the target.
     await row(2).hover();
     await page.mouse.up();
     await page.getByRole("heading", { name: "Change the replication source of tenant-010-db-3:3306" }).waitFor();
@@ -141,7 +142,7 @@ const tests = {
     await page.getByRole("button", { name: "Resume…" }).waitFor();
   },
 
-  "all of it works below a prefix": async () => {
+  "pages and actions work under a path prefix": async () => {
     const page = await open(`${few}/baton`);
     await page.getByRole("link", { name: "tenant-011" }).click();
     await page.locator("#live.on").waitFor();
@@ -153,18 +154,18 @@ const tests = {
     await page.getByRole("button", { name: "Resume…" }).waitFor();
   },
 
-  "500 clusters are one page": async () => {
+  "500 clusters fit on one page": async () => {
     const page = await open(`${many}/web/`);
     assert.equal(await page.locator("#rows tr").count(), 500);
     const timing = await page.evaluate(() => performance.getEntriesByType("navigation")[0].toJSON());
-    console.log(`500 clusters: first byte after ${Math.round(timing.responseStart)} ms, drawn after ${Math.round(timing.domComplete)} ms`);
+    console.log(`500 clusters: first byte after ${Math.round(timing.responseStart)} ms, rendered after ${Math.round(timing.domComplete)} ms`);
     await page.keyboard.press("/");
     const before = Date.now();
     await page.keyboard.type("tenant-123");
     await page.waitForFunction(() => document.querySelectorAll("#rows tr").length === 1);
-    console.log(`one of them was found ${Date.now() - before} ms after typing began`);
+    console.log(`a search found one cluster ${Date.now() - before} ms after typing began`);
 
-    // What was typed first is answered last.
+    // Delay the first search, so that its response arrives last.
     const [slow, search] = ["**/?q=tenant-1", page.getByRole("searchbox")];
     await page.route(slow, (route) => setTimeout(() => route.continue(), 1500));
     const answered = page.waitForResponse(slow);
@@ -173,14 +174,14 @@ const tests = {
     await page.waitForFunction(() => document.querySelectorAll("#rows tr").length === 10);
     await (await answered).finished();
     await page.waitForTimeout(300);
-    assert.equal(await page.locator("#rows tr").count(), 10, "clusters that nobody looks for any more");
+    assert.equal(await page.locator("#rows tr").count(), 10, "the response to an outdated search must be ignored");
 
     const one = await open(`${many}/web/clusters/prod/tenant-123`);
     const asked = await one.evaluate(() => performance.getEntriesByType("navigation")[0].toJSON());
     console.log(`one cluster: first byte after ${Math.round(asked.responseStart)} ms, ${asked.encodedBodySize} bytes`);
   },
 
-  "pages fit, in light and dark and on a phone": async () => {
+  "pages fit the viewport in light mode, in dark mode and on a phone": async () => {
     const phone = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
     const dark = { colorScheme: "dark" };
     const plan = async (page) => {

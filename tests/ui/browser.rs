@@ -17,19 +17,22 @@ async fn serve(world: Arc<World>, address: &str) -> String {
 async fn pages_work_in_a_real_browser() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let fetched = Command::new(root.join("dev/browser/fetch.sh")).stderr(Stdio::inherit()).output().await.unwrap();
-    assert!(fetched.status.success(), "there is no browser");
+    assert!(fetched.status.success(), "dev/browser/fetch.sh failed to provide a browser");
     let folder = String::from_utf8(fetched.stdout).unwrap();
     let (few, many) = (serve(World::of(12), "127.0.0.1:0").await, serve(World::of(500), "127.0.0.1:0").await);
     let mut script = Command::new("node");
     script.arg(root.join("tests/ui/browser.mjs")).args([folder.trim(), &few, &many]).kill_on_drop(true);
-    let ended = timeout(Duration::from_secs(900), script.output()).await.expect("it ends within 15 min").unwrap();
+    let ended = timeout(Duration::from_secs(900), script.output())
+        .await
+        .expect("browser.mjs must finish within 15 min")
+        .unwrap();
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success(), "{said}\n{}", String::from_utf8_lossy(&ended.stderr));
     println!("{said}");
 }
 
 #[tokio::test]
-#[ignore = "serves until it is stopped, for people to look at"]
+#[ignore = "serves fake clusters for manual inspection until it is stopped"]
 async fn serve_made_up_clusters() {
     let (few, many) = (serve(World::of(12), "127.0.0.1:3000").await, serve(World::of(500), "127.0.0.1:3001").await);
     println!("a cluster in each state: {few}, and 500 clusters: {many}");

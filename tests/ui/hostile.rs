@@ -277,19 +277,20 @@ fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
     let answer = String::from_utf8_lossy(answer);
     let answer = answer.trim_start_matches(CONTINUE);
     let Some((head, body)) = answer.split_once("\r\n\r\n") else {
-        return (!asked.broken).then_some("there is none");
+        return (!asked.broken).then_some("no response");
     };
     let head = head.to_lowercase();
     let status = status(&head);
     if head.contains("\nx-evil") {
-        return Some("it has a header of the request");
+        return Some("the response contains a header from the request");
     }
     if !head.contains("x-content-type-options: nosniff") {
         // The security headers are missing, so the HTTP layer rejected the request before the access check.
-        return (!(400..500).contains(&status)).then_some("it is not from behind the door");
+        return (!(400..500).contains(&status))
+            .then_some("the response lacks the security headers and is not a 4xx error");
     }
     if head.contains("content-type: text/html") && (body.contains("<x-evil") || body.contains("\" x-evil=\"")) {
-        return Some("it has markup of the request");
+        return Some("the response contains markup from the request");
     }
     if asked.head {
         return None;
@@ -297,13 +298,15 @@ fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
     let told: Option<Value> = serde_json::from_str(body).ok();
     let refused = told.as_ref().is_some_and(|told| told["Code"] == "ERROR" && told["Message"].is_string());
     if !asked.api {
-        return (status >= 500 && !refused).then_some("the page failed");
+        return (status >= 500 && !refused).then_some("the page returned a server error");
     }
-    let Some(told) = told else { return Some("it is no JSON") };
+    let Some(told) = told else { return Some("the response is not JSON") };
     match status {
-        200 => refused.then_some("it is an error and says that all is well"),
-        401 | 403 | 429 | 500 | 503 => (!refused && told != "Not leader").then_some("it does not say why"),
-        _ => (told != "Not leader").then_some("its status is none of the API's"),
+        200 => refused.then_some("an error response has status 200"),
+        401 | 403 | 429 | 500 | 503 => {
+            (!refused && told != "Not leader").then_some("the error response has no message")
+        }
+        _ => (told != "Not leader").then_some("the API does not use this status code"),
     }
 }
 
@@ -317,19 +320,19 @@ async fn play(seed: u64) -> BTreeMap<u16, u32> {
         let asked = request(&mut random, &calls);
         let what = || format!("BATON_SEED={seed}, request {number}: {}", String::from_utf8_lossy(&asked.text));
         let answer = timeout(DEADLINE, ask(address, &asked.text)).await;
-        let answer = answer.unwrap_or_else(|_| panic!("no answer in time: {}", what()));
+        let answer = answer.unwrap_or_else(|_| panic!("the request timed out: {}", what()));
         let answer = answer.unwrap_or_default();
         let found = fault(&asked, &answer);
         assert!(found.is_none(), "{}\n{}\n{}", found.unwrap(), what(), String::from_utf8_lossy(&answer));
         let changed = world.asked();
-        assert!(asked.power || changed.is_empty(), "a reader changed something: {changed}\n{}", what());
+        assert!(asked.power || changed.is_empty(), "a read-only user made a change: {changed}\n{}", what());
         answered += u32::from(answer.starts_with(b"HTTP/1.1 200 "));
         changes += u32::from(!changed.is_empty());
         *statuses.entry(status(&String::from_utf8_lossy(&answer))).or_default() += 1;
     }
     assert!(
         answered > 50 && changes > 10,
-        "BATON_SEED={seed}: {answered} answered, {changes} changes: nothing was tried"
+        "BATON_SEED={seed}: too few valid requests ({answered} succeeded, {changes} made changes)"
     );
     stop.cancel();
     statuses
@@ -338,7 +341,7 @@ async fn play(seed: u64) -> BTreeMap<u16, u32> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_requests_get_well_formed_responses() {
     let seeds = match std::env::var("BATON_SEED") {
-        Ok(seed) => vec![seed.parse().expect("BATON_SEED is a number")],
+        Ok(seed) => vec![seed.parse().expect("BATON_SEED must be a number")],
         Err(_) => (0..SEEDS).collect(),
     };
     let mut played = stream::iter(seeds).map(|seed| tokio::spawn(play(seed))).buffer_unordered(4);
@@ -348,5 +351,5 @@ async fn hostile_requests_get_well_formed_responses() {
             *statuses.entry(status).or_default() += count;
         }
     }
-    println!("requests by the status of their answer, 0 without one: {statuses:?}");
+    println!("requests by response status (0 means no response): {statuses:?}");
 }

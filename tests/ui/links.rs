@@ -52,7 +52,7 @@ async fn every_link_works_under_a_path_prefix() {
     for typed in ["/baton", "/baton/", "/baton/web"] {
         assert_eq!(led(&served, typed).await, "/baton/web/", "{typed}");
     }
-    assert_eq!(led(&served, "/").await, "/web/", "a proxy may have taken the prefix off");
+    assert_eq!(led(&served, "/").await, "/web/", "a proxy may have removed the prefix");
     let (mut left, mut seen) = (vec!["/baton/web/".to_owned()], BTreeSet::new());
     while let Some(path) = left.pop() {
         assert!(path.starts_with("/baton/web/"), "{path}");

@@ -120,11 +120,11 @@ async fn recovery_page_shows_a_timeline() {
     let text = words(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
     for told in [
         "shop-db-2:3306 became the writable primary after 740 ms; no confirmed write was lost",
-        "-120 ms observed shop-db-2:3306: its receiver tries to connect with error 2003",
+        "-120 ms observed shop-db-2:3306: the receiver thread is reconnecting after error 2003",
         "740 ms milestone writes possible again",
         "1.30 s failed Repoint on shop-db-4:3306 failed after 112 ms: lost connection",
         "shop-db-3:3306 was eligible: rule Neutral, lacks 4 transactions",
-        "page-somebody on PostFailover: Failed",
+        "page-on-call on PostFailover: Failed",
     ] {
         assert!(text.contains(told), "{told}: {text}");
     }
@@ -171,7 +171,7 @@ async fn text_from_servers_is_html_escaped() {
     ] {
         let text = read(&pages, path).await;
         assert!(!text.contains("<img") && text.matches("<script").count() == 1, "{path}: {text}");
-        assert!(text.contains("&#60;"), "{path} shows it");
+        assert!(text.contains("&#60;"), "{path} must show the escaped text");
     }
 }
 
@@ -259,7 +259,7 @@ async fn actions_make_the_same_requests_as_the_plugin() {
     for asked in [
         json!({ "act": "maintain", "server": server, "minutes": "30" }),
         json!({ "act": "maintain", "server": server, "minutes": "-1", "reason": "disk" }),
-        json!({ "act": "maintain", "server": "nobody:3306", "minutes": "30", "reason": "disk" }),
+        json!({ "act": "maintain", "server": "unknown:3306", "minutes": "30", "reason": "disk" }),
     ] {
         assert!(post(&pages, "shop/do", asked).await.1.contains("Not completed"));
     }
@@ -333,16 +333,19 @@ async fn event_stream_sends_only_changed_parts() {
     let request = Request::get(format!("/web/events?page=/web/&sum={sum}")).body(Body::empty()).unwrap();
     let mut events = pages.clone().oneshot(request).await.unwrap().into_body().into_data_stream();
     let first = events.next().await.unwrap().unwrap();
-    assert_eq!(first.as_ref(), b"retry: 500\n\n", "a connection ends after a while, and the next one follows at once");
+    assert_eq!(first.as_ref(), b"retry: 500\n\n", "the browser must reconnect quickly when a stream ends");
     // Update intervals pass without an event while nothing changes. Then a replica starts to lag.
-    assert!(timeout(Duration::from_millis(1200), events.next()).await.is_err(), "nothing changed");
+    assert!(
+        timeout(Duration::from_millis(1200), events.next()).await.is_err(),
+        "no event is expected while nothing changes"
+    );
     let before = Instant::now();
     world.change("tenant-042", |made| {
         made.seen.server("tenant-042-db-2").observation.channels[0].seconds_behind = Some(7);
     });
     let told = timeout(Duration::from_secs(5), events.next()).await.unwrap().unwrap().unwrap();
     let told = String::from_utf8(told.to_vec()).unwrap();
-    assert!(before.elapsed() < Duration::from_secs(2), "told after {:?}", before.elapsed());
+    assert!(before.elapsed() < Duration::from_secs(2), "the event arrived after {:?}", before.elapsed());
     assert!(told.contains("tenant-042") && told.contains("7 s") && !told.contains("tenant-041"), "{told}");
 }
 
@@ -371,6 +374,6 @@ async fn pages_are_compressed_and_events_are_not() {
     let mut text = String::new();
     GzDecoder::new(&sent[..]).read_to_string(&mut text).unwrap();
     assert!(text.contains("tenant-499") && text.trim_end().ends_with("</html>"), "{text}");
-    println!("500 clusters: {} bytes, {} unpacked", sent.len(), text.len());
+    println!("500 clusters: {} bytes, {} uncompressed", sent.len(), text.len());
     assert!(sent.len() < 50_000, "{} bytes", sent.len());
 }

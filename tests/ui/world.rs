@@ -192,19 +192,19 @@ pub fn failover(name: &str, phase: &str, minutes: i64) -> MysqlFailover {
         "status": {
             "phase": phase, "epoch": 4, "startedAt": ago(minutes).strftime("%Y-%m-%dT%H:%M:%SZ").to_string(), "executor": "baton-0",
             "evidence": [
-                { "server": server(2), "saw": "its receiver tries to connect with error 2003", "atMs": -120 },
-                { "server": server(1), "saw": "refuses connections (3 looks)", "atMs": 0 },
+                { "server": server(2), "saw": "the receiver thread is reconnecting after error 2003", "atMs": -120 },
+                { "server": server(1), "saw": "refuses connections (3 probes)", "atMs": 0 },
             ],
             "candidates": [
-                { "server": server(2), "verdict": "Chosen", "reason": "rule Neutral, has all that is known" },
+                { "server": server(2), "verdict": "Chosen", "reason": "rule Neutral, has all known transactions" },
                 { "server": server(3), "verdict": "Eligible", "reason": "rule Neutral, lacks 4 transactions" },
                 { "server": server(4), "verdict": "Excluded", "reason": "rule MustNot" },
             ],
             "oldPrimary": server(1), "newPrimary": server(2), "lost": { "known": "None", "count": 0 },
             "steps": steps, "timings": timings,
             "hooks": [
-                { "name": "tell-platform", "on": "PostFailover", "job": format!("{name}-4-hook-1"), "outcome": if ended { "Succeeded" } else { "Pending" } },
-                { "name": "page-somebody", "on": "PostFailover", "job": format!("{name}-4-hook-2"), "outcome": if ended { "Failed" } else { "Pending" },
+                { "name": "notify-platform", "on": "PostFailover", "job": format!("{name}-4-hook-1"), "outcome": if ended { "Succeeded" } else { "Pending" } },
+                { "name": "page-on-call", "on": "PostFailover", "job": format!("{name}-4-hook-2"), "outcome": if ended { "Failed" } else { "Pending" },
                   "message": ended.then_some("exit code 22: curl: (22) The requested URL returned error: 500") },
             ],
         },
@@ -329,7 +329,7 @@ impl Source for World {
     }
 
     fn check(&self, key: &ClusterKey, wish: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
-        assert!(wish.dry_run, "a plan changes nothing");
+        assert!(wish.dry_run, "a plan must be a dry run");
         let to = match wish.to.as_ref().map(|to| to.parse()).transpose() {
             Ok(to) => to,
             Err(wrong) => return async move { Err(format!("{wrong}")) }.boxed(),
@@ -337,7 +337,7 @@ impl Source for World {
         let clusters = self.made();
         let made = &clusters[key];
         let Some(checked) = switchover::check(to.as_ref(), &made.seen.snapshot, &made.policy) else {
-            return async { Err("not every server was looked at".to_owned()) }.boxed();
+            return async { Err("not all servers have been probed yet".to_owned()) }.boxed();
         };
         let checks = checked.checks.iter();
         let checks = checks.map(|check| json!({ "name": check.name, "passed": check.passed, "detail": check.detail }));
@@ -359,7 +359,7 @@ impl Source for World {
             let (server, source) = (host(&wish.server), wish.source.as_deref().map(host));
             let known = self.made()[key].seen.names().to_owned();
             if source.as_ref() == Some(&server) || !source.iter().chain([&server]).all(|name| known.contains(name)) {
-                return async { Err("it is no server of this cluster".to_owned()) }.boxed();
+                return async { Err("the server is not part of this cluster".to_owned()) }.boxed();
             }
             self.change(&name, |made| {
                 if let Some(source) = source {

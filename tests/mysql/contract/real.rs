@@ -129,12 +129,12 @@ impl Bench for Real {
     async fn told(&mut self) -> String {
         if let Some(client) = self.client.take_if(|client| client.is_finished()) {
             self.ended = Some(match client.await.unwrap() {
-                Ok(()) => "told".to_owned(),
+                Ok(()) => "confirmed".to_owned(),
                 Err(Error::Server(error)) if matches!(error.code, 1290 | 3032) => "refused".to_owned(),
-                Err(_) => "cut off".to_owned(),
+                Err(_) => "disconnected".to_owned(),
             });
         }
-        self.ended.clone().unwrap_or_else(|| "waits".to_owned())
+        self.ended.clone().unwrap_or_else(|| "waiting".to_owned())
     }
 
     async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)> {

@@ -63,7 +63,7 @@ pub trait Bench {
     fn addresses(&self) -> Vec<ServerAddr>;
     async fn act(&mut self, executor: usize, server: usize, action: Action) -> Result<(), ActionError>;
     async fn write(&mut self, server: usize);
-    /// Returns the outcome of the latest write: `waits`, `told` (the commit was confirmed), `refused` or `cut off`.
+    /// Returns the outcome of the latest write: `waiting`, `confirmed`, `refused` or `disconnected`.
     async fn told(&mut self) -> String;
     /// Returns a probe of the server, and the number of transactions that it had executed before the script started.
     async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)>;
@@ -119,12 +119,14 @@ async fn read(bench: &mut impl Bench, line: Line, wanted: Option<&str>) -> Strin
     loop {
         let found = match line {
             Line::Look(server) => {
-                bench.look(server).await.map_or("away".to_owned(), |(seen, before)| shown(&seen, before))
+                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, before)| shown(&seen, before))
             }
             Line::Access(server) => {
-                bench.look(server).await.map_or("away".to_owned(), |(seen, _)| access(&seen).to_owned())
+                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, _)| access(&seen).to_owned())
             }
-            Line::Follows(server) => bench.look(server).await.map_or("away".to_owned(), |(seen, _)| follows(&seen)),
+            Line::Follows(server) => {
+                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, _)| follows(&seen))
+            }
             _ => bench.told().await,
         };
         let right = wanted.is_none_or(|wanted| wanted.ends_with(&format!(": {found}")));
@@ -140,9 +142,9 @@ async fn read(bench: &mut impl Bench, line: Line, wanted: Option<&str>) -> Strin
 fn ended(result: &Result<(), ActionError>) -> String {
     match result {
         Ok(()) => "done".to_owned(),
-        Err(ActionError::Contact { .. }) => "no answer".to_owned(),
+        Err(ActionError::Contact { .. }) => "no response".to_owned(),
         Err(ActionError::Refused { code, .. }) => format!("refused with {code}"),
-        Err(ActionError::Precondition { .. }) => "nothing was done".to_owned(),
+        Err(ActionError::Precondition { .. }) => "precondition failed".to_owned(),
         Err(ActionError::Locked { .. }) => "locked".to_owned(),
     }
 }
@@ -153,16 +155,16 @@ fn shown(seen: &Observation, before: u64) -> String {
     for channel in &seen.channels {
         let unapplied = channel.received.subtract(&seen.executed).count();
         let receiver = match channel.receiver {
-            Receiver::Running => "receives",
-            Receiver::Connecting => "connects",
+            Receiver::Running => "receiver running",
+            Receiver::Connecting => "receiver connecting",
             Receiver::Stopped => "receiver stopped",
         };
-        let applier = if channel.applier_running { "applies" } else { "applier stopped" };
+        let applier = if channel.applier_running { "applier running" } else { "applier stopped" };
         words.push(format!("{receiver}, {applier}, {unapplied} to apply"));
     }
     if let Some(source) = seen.semi_sync.source.as_ref().filter(|source| source.enabled) {
         words.push(format!(
-            "waits for {}, {} can acknowledge, {} wait",
+            "{} ACKs required, {} semi-sync replicas, {} commits waiting",
             source.wait_count, source.clients, source.waiting
         ));
     }
@@ -171,7 +173,7 @@ fn shown(seen: &Observation, before: u64) -> String {
 
 fn follows(seen: &Observation) -> String {
     let unapplied = seen.channels.iter().map(|channel| channel.received.subtract(&seen.executed).count());
-    seen.channels.first().map_or("nobody".to_owned(), |_| format!("{} to apply", unapplied.sum::<u64>()))
+    seen.channels.first().map_or("no source".to_owned(), |_| format!("{} to apply", unapplied.sum::<u64>()))
 }
 
 fn access(seen: &Observation) -> &'static str {
@@ -179,6 +181,6 @@ fn access(seen: &Observation) -> &'static str {
         () if seen.settings.offline_mode => "offline",
         () if seen.settings.super_read_only => "super_read_only",
         () if seen.settings.read_only => "read_only",
-        () => "open",
+        () => "writable",
     }
 }

@@ -100,9 +100,9 @@ impl Bench for Simulated {
         let word = self.sim.with(|state| {
             let waits = state.fleet.servers[*server].waiting.iter().any(|commit| commit.client && commit.set == *set);
             match (state.fleet.acknowledged.contains(set), waits) {
-                (true, _) => "told",
-                (false, true) => "waits",
-                (false, false) => "cut off",
+                (true, _) => "confirmed",
+                (false, true) => "waiting",
+                (false, false) => "disconnected",
             }
         });
         word.to_owned()
