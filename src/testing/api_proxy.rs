@@ -263,7 +263,7 @@ async fn forge(
 
 fn refusal(code: u16) -> Response<Body> {
     let status = json!({ "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code,
-        "reason": if code == 409 { "Conflict" } else { "InternalError" }, "message": "trouble on the way" });
+        "reason": if code == 409 { "Conflict" } else { "InternalError" }, "message": "error injected by the test proxy" });
     let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     (code, axum::Json(status)).into_response()
 }
@@ -344,7 +344,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::select! { _ = write => panic!("it is late"), () = arrived => {} }
+        tokio::select! { _ = write => panic!("the delayed write responded too early"), () = arrived => {} }
         tokio::time::sleep(Duration::from_millis(500)).await;
         assert_eq!(call(&client, Method::GET, "").await.1["data"]["x"], "2");
     }

@@ -173,7 +173,7 @@ impl ArgoCd {
         self.apply(&cluster)?;
         let mut applications = objects(&fs::read_to_string(examples.join("applications.yaml"))?)?;
         let example = applications.iter_mut().find(|it| it["metadata"]["name"] == APPLICATION);
-        let example = example.ok_or_else(|| unfit(&"no example of an Application"))?;
+        let example = example.ok_or_else(|| unfit(&"applications.yaml has no Application named mysql-clusters"))?;
         example["metadata"]["namespace"] = json!(self.namespace);
         example["spec"]["source"]["repoURL"] = json!(format!("file://{}", self.path("repository")));
         example["spec"]["destination"] = json!({ "server": cluster["stringData"]["server"], "namespace": kept });

@@ -8,7 +8,7 @@ use super::process::run;
 #[must_use]
 pub fn missing(what: &str) -> Option<String> {
     let there = run("micromamba", &["--version"]).is_ok();
-    (!there).then(|| format!("there is no micromamba to get {what} with"))
+    (!there).then(|| format!("micromamba is required to install {what}, but was not found"))
 }
 
 /// Installs a program with `dev/conda/fetch.sh` and returns its path. Returns `None` if micromamba is not available.

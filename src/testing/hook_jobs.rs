@@ -131,7 +131,7 @@ pub fn told(delays_ms: &[(&str, f64)]) -> Vec<String> {
     let line = |(event, _): &(&'static str, &str)| {
         let of = delays_ms.iter().filter(|(of, _)| of == event).map(|(_, ms)| *ms);
         let Sample { count, median, max, .. } = Sample::of(of)?;
-        Some(format!("Job for {event}: {median:.0} ms after it (at most {max:.0}, {count} runs)"))
+        Some(format!("Job for {event}: {median:.0} ms after the event (max {max:.0} ms, {count} runs)"))
     };
     EVENTS.iter().filter_map(line).collect()
 }
@@ -149,7 +149,7 @@ mod tests {
         let done = [("PostPrimaryFailover", 60.0), ("PostFailover", 90.0), ("PostSwitchover", 90.0)];
         assert_eq!(happened_ms(&record), done);
         record["hooks"] = json!([{ "on": "PostFailover" }]);
-        assert_eq!(happened_ms(&record), done[1..2], "no others are called for");
+        assert_eq!(happened_ms(&record), done[1..2], "only events that have a hook run are listed");
 
         let timings = json!({ "detected": 5 });
         let record = json!({ "phase": "Failed", "hooks": hooks, "steps": steps, "timings": timings });

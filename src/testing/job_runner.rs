@@ -93,7 +93,7 @@ impl JobRunner {
                 return Ok(name.clone());
             }
             if began.elapsed() > bound {
-                return Err(KubernetesError::Object("no Job was created".to_owned()));
+                return Err(KubernetesError::Object("timed out waiting for a new Job".to_owned()));
             }
             sleep(EVERY).await;
         }
@@ -109,7 +109,7 @@ impl JobRunner {
     /// # Errors
     /// Fails if the Job has no process or the process has exited.
     pub fn signal(&mut self, job: &str, signal: Signal) -> std::io::Result<()> {
-        self.started.get_mut(job).ok_or_else(|| std::io::Error::other("no such Job"))?.signal(signal)
+        self.started.get_mut(job).ok_or_else(|| std::io::Error::other("the Job has not been started"))?.signal(signal)
     }
 
     fn log_of(&self, job: &str) -> PathBuf {

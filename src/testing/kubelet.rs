@@ -92,7 +92,7 @@ impl Node {
                 running.spawn(async move {
                     let code = node.pod(&pod).await.unwrap_or_else(|error| {
                         // A real kubelet would report this in the pod's Events.
-                        let _unheard = fs::write(node.log(&pod), format!("cannot be started: {error}\n"));
+                        let _ignored = fs::write(node.log(&pod), format!("failed to start the container: {error}\n"));
                         128
                     });
                     node.ended(&pods, &pod, code).await;
@@ -109,8 +109,8 @@ impl Node {
 
     /// Runs a pod to completion and returns its exit code.
     async fn pod(&self, pod: &Pod) -> io::Result<i32> {
-        let spec = pod.spec.as_ref().ok_or_else(|| io::Error::other("a pod without spec"))?;
-        let container = spec.containers.first().ok_or_else(|| io::Error::other("a pod without container"))?;
+        let spec = pod.spec.as_ref().ok_or_else(|| io::Error::other("the pod has no spec"))?;
+        let container = spec.containers.first().ok_or_else(|| io::Error::other("the pod has no container"))?;
         let folders = self.volumes(pod).await?;
         let mut args = vec!["-i".to_owned()];
         args.extend(self.env(container, &folders).await?);
@@ -140,7 +140,11 @@ impl Node {
             let folder = match (&volume.persistent_volume_claim, &volume.secret) {
                 (Some(claim), _) => {
                     let folder = self.claims.get(&claim.claim_name);
-                    folder.ok_or_else(|| io::Error::other(format!("no claim {}", claim.claim_name)))?.clone()
+                    folder
+                        .ok_or_else(|| {
+                            io::Error::other(format!("PersistentVolumeClaim {} not found", claim.claim_name))
+                        })?
+                        .clone()
                 }
                 (None, Some(secret)) => {
                     let name = secret.secret_name.clone().unwrap_or_default();
@@ -175,7 +179,7 @@ impl Node {
                     match data.get(&key.key) {
                         Some(value) => String::from_utf8_lossy(&value.0).into_owned(),
                         None if key.optional == Some(true) => continue,
-                        None => return Err(io::Error::other(format!("no key {}", key.key))),
+                        None => return Err(io::Error::other(format!("Secret {} has no key {}", key.name, key.key))),
                     }
                 }
                 None => translate(&unescaped(variable.value.as_deref().unwrap_or_default()), folders),
@@ -202,7 +206,7 @@ impl Node {
         }] } });
         let patch = pods.patch_status(&pod.name_any(), &PatchParams::default(), &Patch::Merge(&status)).await;
         if let Err(error) = patch {
-            let _unheard = fs::write(self.log(pod), format!("its end cannot be told: {error}\n"));
+            let _ignored = fs::write(self.log(pod), format!("failed to update the pod status: {error}\n"));
         }
     }
 }

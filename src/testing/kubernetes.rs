@@ -33,7 +33,7 @@ const FIELD_MANAGER: &str = "baton-tests";
 #[derive(Debug, thiserror::Error)]
 pub enum KubernetesError {
     /// A file or process operation failed.
-    #[error("{what}")]
+    #[error("failed to {what}")]
     Io {
         /// The attempted operation.
         what: String,
@@ -42,7 +42,7 @@ pub enum KubernetesError {
         source: io::Error,
     },
     /// The API server rejected a request or was unreachable.
-    #[error("{what}")]
+    #[error("failed to {what}")]
     Api {
         /// The attempted operation.
         what: String,
@@ -51,10 +51,10 @@ pub enum KubernetesError {
         source: Box<kube::Error>,
     },
     /// A file is not a valid Kubernetes object, or an expected object is missing.
-    #[error("not a Kubernetes object: {0}")]
+    #[error("{0}")]
     Object(String),
     /// A wait timed out.
-    #[error("{what} within {seconds} s; status: {status}")]
+    #[error("timed out after {seconds} s waiting for {what}; status: {status}")]
     Late {
         /// The expected state that was not reached.
         what: String,
@@ -84,15 +84,16 @@ impl Kubernetes {
     /// # Errors
     /// Fails if the API server is unreachable or rejects a request.
     pub async fn prepare(crds: &Path, namespace: &str) -> Result<Self, KubernetesError> {
-        let client = Client::try_default().await.map_err(|source| api("reach the cluster of KUBECONFIG", source))?;
+        let client =
+            Client::try_default().await.map_err(|source| api("connect to the API server in KUBECONFIG", source))?;
         let kubernetes = Self { client, namespace: namespace.to_owned() };
         let found = std::fs::read_dir(crds).map_err(|source| read_error(crds, source))?;
         for path in found.flatten().map(|entry| entry.path()) {
             let text = std::fs::read_to_string(&path).map_err(|source| read_error(&path, source))?;
             let checksum = data_encoding::HEXLOWER.encode(&Sha224::digest(&text));
             if !kubernetes.has_definition(&checksum).await? {
-                let mut definition: Value =
-                    serde_saphyr::from_str(&text).map_err(|error| KubernetesError::Object(error.to_string()))?;
+                let mut definition: Value = serde_saphyr::from_str(&text)
+                    .map_err(|error| KubernetesError::Object(format!("invalid CRD file: {error}")))?;
                 definition["metadata"]["labels"][CHECKSUM_LABEL] = checksum.into();
                 kubernetes.apply_global("apiextensions.k8s.io", "CustomResourceDefinition", definition).await?;
             }
@@ -241,7 +242,7 @@ impl Kubernetes {
                 return Ok(object);
             }
             if started.elapsed() > bound {
-                let what = format!("{kind} {name}: not {what}");
+                let what = format!("{kind} {name} to be {what}");
                 return Err(KubernetesError::Late { what, seconds: bound.as_secs(), status });
             }
             // Each poll costs the API server CPU time, so a long wait polls less often.
@@ -259,7 +260,7 @@ impl Kubernetes {
             format!("{}={} ({})", text("type"), text("status"), text("message"))
         };
         let conditions: Vec<_> = conditions.iter().map(message).collect();
-        format!("the operator says: {}; analyses {}", conditions.join(", "), part("/status/analyses"))
+        format!("conditions: {}; analyses: {}", conditions.join(", "), part("/status/analyses"))
     }
 
     /// Returns the newest MysqlFailover of cluster `name`.

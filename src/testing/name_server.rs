@@ -26,7 +26,7 @@ pub fn example(file: &str, words: &[(&str, &str)]) -> io::Result<String> {
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests/examples/platform").join(file))?;
     words.iter().try_fold(text, |text, (word, other)| {
         let there = text.contains(word).then(|| text.replace(word, other));
-        there.ok_or_else(|| io::Error::other(format!("{word:?} is not in {file}")))
+        there.ok_or_else(|| io::Error::other(format!("{file} does not contain {word:?}")))
     })
 }
 
@@ -72,7 +72,7 @@ impl NameServer {
         let program = Path::new(program.trim()).join("knotd");
         let process = Process::start(&program.to_string_lossy(), &args, Path::new(&path("log")))?;
         let answers = async || Ok(TcpStream::connect((host, port)).await.is_ok());
-        eventually("a name server", Duration::from_secs(20), answers).await?;
+        eventually("the DNS server accepts connections", Duration::from_secs(20), answers).await?;
         Ok(Self { addr: format!("{host}:{port}"), control, folder, _process: process })
     }
 

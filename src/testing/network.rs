@@ -52,7 +52,7 @@ impl Namespace {
         let started = Instant::now();
         while std::fs::read_to_string(&comm)?.trim() != "sleep" {
             if started.elapsed() > NAMESPACE_DEADLINE {
-                return Err(io::Error::other("no network namespace within 10 s"));
+                return Err(io::Error::other("timed out after 10 s creating a network namespace"));
             }
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -242,7 +242,7 @@ fn free_subnet(start: u32) -> io::Result<(u8, std::fs::File)> {
             return Ok((subnet, lock));
         }
     }
-    Err(io::Error::other("198.18.64.0/18 is in use"))
+    Err(io::Error::other("no free subnet in 198.18.64.0/18"))
 }
 
 /// Reruns the test `name` (its full path in this test binary) in a new network namespace, so that the networks it

@@ -96,6 +96,6 @@ impl Proxy {
             }
             Ok(all)
         };
-        eventually("a proxy", Duration::from_secs(20), answers).await
+        eventually("HAProxy accepts connections", Duration::from_secs(20), answers).await
     }
 }

@@ -7,7 +7,7 @@ use crate::core::version::{Flavor, Version};
 
 /// Error for an unknown series name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no server is named {0:?}: one of 5.6, 5.7, 8.0, 8.4, 9.7, mariadb10.11")]
+#[error("unknown release series {0:?}; expected one of 5.6, 5.7, 8.0, 8.4, 9.7, mariadb10.11")]
 pub struct UnknownSeries(String);
 
 /// Server series that `dev/mysql/fetch.sh` installs.

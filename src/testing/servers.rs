@@ -32,7 +32,7 @@ pub enum FixtureError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// A MySQL connection or statement failed.
-    #[error("{server}: {statement}")]
+    #[error("{server}: {statement} failed")]
     Mysql {
         /// Server address.
         server: ServerAddr,
@@ -43,7 +43,7 @@ pub enum FixtureError {
         source: mysql_async::Error,
     },
     /// A wait timed out.
-    #[error("{what} did not happen within {seconds} s{hint}")]
+    #[error("timed out after {seconds} s waiting for: {what}{hint}")]
     Late {
         /// The expected event.
         what: String,
@@ -177,7 +177,7 @@ impl Server {
     /// Fails if the server was already started or cannot be started.
     pub fn start(&mut self) -> io::Result<()> {
         if self.process.is_some() {
-            return Err(io::Error::other(format!("{} was started already", self.addr)));
+            return Err(io::Error::other(format!("{} is already started", self.addr)));
         }
         let mut args = self.arguments();
         let launcher = self.series.folder()?.join("mysqld").to_string_lossy().into_owned();
@@ -234,12 +234,12 @@ impl Server {
             let running = self.process.as_mut().is_some_and(Process::is_running);
             let Err(error) = self.query("SELECT 1").await else { return Ok(()) };
             if !running || started.elapsed() > START_DEADLINE {
-                let state = if running { "still running" } else { "the process ended" };
+                let state = if running { "mysqld is running" } else { "mysqld has exited" };
                 let log = fs::read_to_string(self.log()).unwrap_or_default();
                 let tail =
                     log.lines().rev().take(8).collect::<Vec<_>>().into_iter().rev().collect::<Vec<_>>().join("\n");
                 let hint = format!(": {state}, {error}\n{tail}");
-                let what = format!("the first answer of {}", self.addr);
+                let what = format!("{} accepts queries", self.addr);
                 return Err(FixtureError::Late { what, seconds: START_DEADLINE.as_secs(), hint });
             }
             sleep(Duration::from_millis(20)).await;
@@ -316,7 +316,7 @@ impl Server {
 
     fn signal(&mut self, signal: Signal) -> io::Result<()> {
         let addr = &self.addr;
-        let process = self.process.as_mut().ok_or_else(|| io::Error::other(format!("{addr} does not run")))?;
+        let process = self.process.as_mut().ok_or_else(|| io::Error::other(format!("{addr} is not running")))?;
         process.signal(signal)
     }
 

@@ -120,7 +120,10 @@ impl Topology {
         let version = options.series.version();
         let most = if version.has_semi_sync_count() { u32::MAX } else { version.has_semi_sync_wait_point().into() };
         if options.semi_sync_acks.is_some_and(|acks| acks > most) {
-            return Err(FixtureError::Unfit(format!("no such semi-sync in {} here", options.series.name())));
+            return Err(FixtureError::Unfit(format!(
+                "the {} fixture does not support this number of semi-sync ACKs",
+                options.series.name()
+            )));
         }
         let folder = Folder::new()?;
         let mut network = (options.place == Place::Network).then(Network::new).transpose()?;
@@ -179,7 +182,7 @@ impl Topology {
             primary.query(&words("SET GLOBAL rpl_semi_sync_source_enabled = ON")).await?;
             let clients =
                 words("SHOW GLOBAL STATUS WHERE variable_name = 'Rpl_semi_sync_source_clients' AND value = '");
-            eventually("all replicas acknowledge", REPLICATION_DEADLINE, async || {
+            eventually("all semi-sync replicas are connected", REPLICATION_DEADLINE, async || {
                 Ok(!primary.query(&format!("{clients}{}'", replicas.len())).await?.is_empty())
             })
             .await?;
@@ -238,7 +241,7 @@ impl Topology {
     /// # Errors
     /// Fails if the servers use loopback addresses or the host cannot be created.
     pub fn add_host(&mut self) -> Result<(Host, Ipv4Addr), FixtureError> {
-        let unfit = || FixtureError::Unfit("only servers in a network have a switch".to_owned());
+        let unfit = || FixtureError::Unfit("adding a host requires Place::Network".to_owned());
         let network = self.network.as_mut().ok_or_else(unfit)?;
         Ok((network.add_host()?, network.outside()))
     }
@@ -259,7 +262,7 @@ impl Topology {
         server.start()?;
         server.ready().await?;
         self.servers.push(server);
-        self.servers.last().ok_or_else(|| FixtureError::Unfit("no server".to_owned()))
+        self.servers.last().ok_or_else(|| FixtureError::Unfit("the topology has no server".to_owned()))
     }
 
     /// Returns the addresses of all servers, starting with the initial primary.

@@ -52,7 +52,7 @@ impl FromStr for Fault {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let all = [Self::Kill, Self::Stop, Self::Cut, Self::Switchover, Self::Rollback];
         let names = || all.map(|fault| fault.to_string()).join(", ");
-        let unfit = || FixtureError::Unfit(format!("no fault is named {text:?}: one of {}", names()));
+        let unfit = || FixtureError::Unfit(format!("unknown fault {text:?}; expected one of {}", names()));
         all.into_iter().find(|fault| fault.to_string() == text).ok_or_else(unfit)
     }
 }
@@ -61,16 +61,16 @@ impl FromStr for Fault {
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
     /// A server fixture failed.
-    #[error("the servers failed the trial")]
+    #[error("the MySQL fixture failed")]
     Fixture(#[from] FixtureError),
     /// The writers failed.
-    #[error("the writers failed the trial")]
+    #[error("the test clients failed")]
     Writer(#[from] WriterError),
     /// Too few writes were confirmed before the fault.
-    #[error("fewer than {WARM_UP_ROWS} rows within {} s before the fault", WARM_UP_DEADLINE.as_secs())]
+    #[error("fewer than {WARM_UP_ROWS} writes were confirmed within {} s before the fault", WARM_UP_DEADLINE.as_secs())]
     Cold,
     /// No server accepted writes after the fault.
-    #[error("no server took writes within {seconds} s after the fault")]
+    #[error("no server accepted writes within {seconds} s after the fault")]
     NotWritable {
         /// Timeout in seconds.
         seconds: u64,
@@ -185,7 +185,7 @@ fn pause(history: &History, strike: &Strike) -> Option<Gap> {
 async fn verdict(config: &Config, topology: &Topology, history: &History) -> Result<Verdict, TrialError> {
     let last = history.reigns().last().and_then(|reign| history.servers.get(usize::from(reign.server)).cloned());
     let server = topology.servers.iter().find(|server| Some(server.addr().to_string()) == last);
-    let unfit = || FixtureError::Unfit("the last writable server is none of the topology's".to_owned());
+    let unfit = || FixtureError::Unfit("the last writable server is not part of the topology".to_owned());
     Ok(check(config, server.ok_or_else(unfit)?.addr(), history).await?)
 }
 
@@ -194,7 +194,7 @@ fn apply(primary: &mut Server, fault: Fault) -> Result<(), FixtureError> {
         Fault::Kill => primary.crash()?,
         Fault::Stop => primary.freeze()?,
         Fault::Cut => {
-            let unfit = || FixtureError::Unfit("a cut needs servers in a network".to_owned());
+            let unfit = || FixtureError::Unfit("the cut fault requires Place::Network".to_owned());
             primary.host().ok_or_else(unfit)?.cut(Cut::Both)?;
         }
         Fault::Switchover | Fault::Rollback => {}

@@ -18,7 +18,7 @@ const SETUP_DEADLINE: Duration = Duration::from_secs(30);
 #[derive(Debug, thiserror::Error)]
 pub enum WriterError {
     /// The server returned an error or the connection failed.
-    #[error("{server} refused or broke off")]
+    #[error("the connection to {server} or a statement on it failed")]
     Mysql {
         /// Server address.
         server: ServerAddr,
@@ -27,13 +27,13 @@ pub enum WriterError {
         source: Error,
     },
     /// The server did not respond in time.
-    #[error("{server} did not answer in time")]
+    #[error("{server} did not respond in time")]
     Late {
         /// Server address.
         server: ServerAddr,
     },
     /// No server accepts writes.
-    #[error("no address takes writes")]
+    #[error("none of the addresses accepts writes")]
     NotWritable {
         /// Error from the last address that was tried.
         #[source]
