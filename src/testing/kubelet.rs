@@ -32,7 +32,7 @@ use super::process::Process;
 /// Polling interval for new pods and for process exits.
 const AGAIN: Duration = Duration::from_millis(100);
 /// Number of characters from the end of a failed pod's log that become its termination message.
-const SAID_LEN_MAX: usize = 2048;
+const MESSAGE_LEN_MAX: usize = 2048;
 
 /// A kubelet substitute for one namespace. Stops when dropped.
 #[derive(Debug)]
@@ -196,9 +196,9 @@ impl Node {
 
     async fn ended(&self, pods: &Api<Pod>, pod: &Pod, code: i32) {
         let phase = if code == 0 { "Succeeded" } else { "Failed" };
-        let said = fs::read_to_string(self.log(pod)).unwrap_or_default();
-        let skip = said.chars().count().saturating_sub(SAID_LEN_MAX);
-        let message: Option<String> = (code != 0).then(|| said.chars().skip(skip).collect());
+        let output = fs::read_to_string(self.log(pod)).unwrap_or_default();
+        let skip = output.chars().count().saturating_sub(MESSAGE_LEN_MAX);
+        let message: Option<String> = (code != 0).then(|| output.chars().skip(skip).collect());
         let image = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image.clone());
         let status = json!({ "status": { "phase": phase, "containerStatuses": [{
             "name": "baton", "ready": false, "restartCount": 0, "image": image, "imageID": "",

@@ -80,9 +80,9 @@ impl NameServer {
     #[must_use]
     pub fn records(&self, name: &str) -> Vec<String> {
         let config = self.folder.path().join("knot.conf").to_string_lossy().into_owned();
-        let said =
+        let output =
             run(&self.control, &["--config", &config, "zone-read", ZONE, &format!("{name}.")]).unwrap_or_default();
-        let records = said.lines().map(|line| line.trim_start_matches(&format!("[{ZONE}.] ")).to_owned());
+        let records = output.lines().map(|line| line.trim_start_matches(&format!("[{ZONE}.] ")).to_owned());
         records.collect()
     }
 
@@ -93,14 +93,14 @@ impl NameServer {
     pub fn change(&self, name: &str, address: &str) -> io::Result<()> {
         let (config, name) = (self.folder.path().join("knot.conf"), format!("{name}."));
         let config = config.to_string_lossy();
-        let say = |words: &[&str]| {
+        let knotc = |words: &[&str]| {
             let words: Vec<&str> = ["--config", &*config].into_iter().chain(words.iter().copied()).collect();
             run(&self.control, &words).map(drop)
         };
-        say(&["zone-begin", ZONE])?;
-        say(&["zone-unset", ZONE, &name, "A"])?;
-        say(&["zone-set", ZONE, &name, "1", "A", address])?;
-        say(&["zone-commit", ZONE])
+        knotc(&["zone-begin", ZONE])?;
+        knotc(&["zone-unset", ZONE, &name, "A"])?;
+        knotc(&["zone-set", ZONE, &name, "1", "A", address])?;
+        knotc(&["zone-commit", ZONE])
     }
 
     /// Returns the listen address as `host:port`.

@@ -259,6 +259,6 @@ pub fn enter_own_namespace(name: &str) -> io::Result<bool> {
     let script = format!("export {ENTERED}=1; ip link set lo up && exec \"$0\" \"$@\"");
     let args = ["--pdeathsig", "KILL", "--", "unshare", "--net", "--", "sh", "-c"];
     let test = [&program.to_string_lossy(), "--exact", name, "--nocapture"];
-    let said = run("setpriv", &[args.as_slice(), &[script.as_str()], test.as_slice()].concat())?;
-    if said.contains("1 passed") { Ok(false) } else { Err(io::Error::other(format!("no test is named {name}"))) }
+    let output = run("setpriv", &[args.as_slice(), &[script.as_str()], test.as_slice()].concat())?;
+    if output.contains("1 passed") { Ok(false) } else { Err(io::Error::other(format!("no test is named {name}"))) }
 }

@@ -127,8 +127,8 @@ pub fn run(program: &str, args: &[&str]) -> io::Result<String> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!("{program} {}: {}: {}", args.join(" "), output.status, said.trim())))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(io::Error::other(format!("{program} {}: {}: {}", args.join(" "), output.status, stderr.trim())))
 }
 
 #[cfg(test)]

@@ -25,11 +25,11 @@ use secrecy::ExposeSecret;
 
 use super::{
     grants::{block, statements},
-    looks::{Watched, pace},
+    probes::{Watched, pace},
     setup::{account, options},
 };
 
-async fn shown(server: &Server) -> Option<(String, String)> {
+async fn discovered_account(server: &Server) -> Option<(String, String)> {
     let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/act", 5000).await.unwrap();
     let found = read(&mut session, 5000).await.unwrap();
     found.map(|found| (found.user, found.password.expose_secret().to_owned()))
@@ -39,8 +39,12 @@ async fn replication_account_is_read_from_a_mysql_replica(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let known = series.version().flavor == Flavor::MySql;
     let account = known.then(|| ("repl".to_owned(), "repl".to_owned()));
-    assert_eq!(shown(&topology.servers[0]).await, None, "{series:?}: the primary has no replication channel");
-    assert_eq!(shown(&topology.servers[1]).await, account, "{series:?}");
+    assert_eq!(
+        discovered_account(&topology.servers[0]).await,
+        None,
+        "{series:?}: the primary has no replication channel"
+    );
+    assert_eq!(discovered_account(&topology.servers[1]).await, account, "{series:?}");
 }
 
 on_series! {
@@ -48,7 +52,7 @@ on_series! {
 }
 
 /// Returns a predicate that matches probes whose `no_account` flag equals `wanted`.
-fn in_vain(wanted: bool) -> impl Fn(&Look) -> bool {
+fn lacks_account(wanted: bool) -> impl Fn(&Look) -> bool {
     move |look| look.as_ref().is_ok_and(|seen| seen.no_account == wanted)
 }
 
@@ -64,7 +68,7 @@ async fn former_primary_replicates_with_account_read_from_its_replica() {
     let reach = Reach { operator: account("least"), replication: None, ..options() };
     let as_replica = || Pace { held: false, ..pace(100) };
     let mut watched = Watched::start(replica.addr(), reach.clone(), as_replica());
-    watched.until(in_vain(true)).await.0.unwrap();
+    watched.until(lacks_account(true)).await.0.unwrap();
     let repoint = Action::Repoint { source: replica.addr().clone(), semi_sync: None };
     let refused = watched.servers.act(primary.addr(), repoint.clone(), 5000).await;
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{refused:?}");
@@ -72,10 +76,10 @@ async fn former_primary_replicates_with_account_read_from_its_replica() {
     for statement in block("-- replication-account") {
         primary.query(&statement).await.unwrap();
     }
-    watched.until(in_vain(false)).await.0.unwrap();
+    watched.until(lacks_account(false)).await.0.unwrap();
     let tls = Tls::new(TlsMode::Disabled, None, None, std::collections::BTreeMap::new());
     let mut plain = Watched::start(replica.addr(), Reach { tls, ..reach }, as_replica());
-    plain.until(in_vain(true)).await.0.unwrap();
+    plain.until(lacks_account(true)).await.0.unwrap();
 
     watched.servers.act(replica.addr(), Action::ForgetSource, 5000).await.unwrap();
     watched.servers.act(primary.addr(), repoint, 5000).await.unwrap();

@@ -18,7 +18,7 @@ use baton::{
 use mysql_async::prelude::Queryable;
 
 use super::{
-    looks::{Watched, pace},
+    probes::{Watched, pace},
     setup::{account, free_port, options},
 };
 

@@ -27,12 +27,12 @@ use super::setup::{Acts, account, clock, options};
 
 const BUDGET_MS: u64 = 60_000;
 /// End of this process's leadership, which never expires in these tests.
-const LEADS: Mono = Mono(u64::MAX);
+const LEADER_UNTIL: Mono = Mono(u64::MAX);
 
 /// Returns three servers: an old primary with three errant transactions that was killed and restarted read-only, the
 /// new primary, and a replica of the new primary.
-async fn left_behind(more: &[&str]) -> Topology {
-    let mut topology = parted(more).await;
+async fn diverged_and_restarted(more: &[&str]) -> Topology {
+    let mut topology = diverged(more).await;
     topology.servers[0].crash().unwrap();
     topology.servers[0].restart().await.unwrap();
     topology
@@ -40,7 +40,7 @@ async fn left_behind(more: &[&str]) -> Topology {
 
 /// Returns an old primary with three errant transactions that is still running, the new primary, and a replica of the
 /// new primary.
-async fn parted(more: &[&str]) -> Topology {
+async fn diverged(more: &[&str]) -> Topology {
     let more = more.iter().chain(&["--plugin-load-add=mysql_clone.so"]).map(|option| (*option).to_owned()).collect();
     let topology =
         Topology::start(&Options { durable: false, more, ..Options::new(Series::Mysql97, 2) }).await.unwrap();
@@ -76,7 +76,7 @@ async fn stop(server: &mut Server) {
 }
 
 /// Probes all servers. The new primary (index 1) is probed last.
-async fn looks(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Result<Seen, String>> {
+async fn probe_all(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Result<Seen, String>> {
     let (now, options) = (clock(), with(as_account));
     let mut all = BTreeMap::new();
     let executed = async |index: usize| -> GtidSet {
@@ -93,14 +93,14 @@ async fn looks(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Re
     all
 }
 
-fn wish() -> Policy {
+fn rebuild_policy() -> Policy {
     let mut policy = policy();
     policy.failover.rebuild = true;
     policy
 }
 
 async fn planned(topology: &Topology, as_account: &str) -> Result<Plan, Refusal> {
-    let looks = looks(topology, as_account).await;
+    let looks = probe_all(topology, as_account).await;
     let [old, new] = [0, 1].map(|index| topology.servers[index].addr().clone());
     let [seen, primary] = [&old, &new].map(|addr| looks[addr].clone().unwrap().look);
     let one = Quarantined {
@@ -111,7 +111,7 @@ async fn planned(topology: &Topology, as_account: &str) -> Result<Plan, Refusal>
         acknowledged: Acknowledged::Impossible,
         reason: String::new(),
     };
-    let (policy, ackers) = (wish(), BTreeSet::new());
+    let (policy, ackers) = (rebuild_policy(), BTreeSet::new());
     plan(&Scene {
         policy: &policy,
         one: &one,
@@ -135,7 +135,7 @@ async fn cloner(server: &Server) -> Cloner {
     Cloner::connect(server.addr(), &options(), &clock()).await.unwrap()
 }
 
-async fn course_of(topology: &Topology, plan: &Plan) -> Course {
+async fn progress_of(topology: &Topology, plan: &Plan) -> Course {
     let [old, new] = [0, 1].map(|index| &topology.servers[index]);
     let now = clock();
     let mut recipient = Cloner::connect(old.addr(), &options(), &now).await.unwrap();
@@ -149,14 +149,14 @@ async fn course_of(topology: &Topology, plan: &Plan) -> Course {
 /// must not be discarded. Only the end of the process that wrote them counts, not later restarts.
 #[tokio::test]
 async fn cleanly_shut_down_primary_keeps_its_errant_transactions() {
-    let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
+    let mut topology = diverged_and_restarted(&["--skip-replica-start=ON"]).await;
     topology.servers[0].query("FLUSH BINARY LOGS").await.unwrap();
     stop(&mut topology.servers[0]).await;
     assert!(
         planned(&topology, "baton").await.is_ok(),
         "the process that wrote the errant transactions was killed, so the rebuild is allowed"
     );
-    let mut topology = parted(&["--skip-replica-start=ON"]).await;
+    let mut topology = diverged(&["--skip-replica-start=ON"]).await;
     topology.servers[0].query("FLUSH BINARY LOGS").await.unwrap();
     stop(&mut topology.servers[0]).await;
     topology.servers[0].crash().unwrap();
@@ -170,13 +170,13 @@ async fn cleanly_shut_down_primary_keeps_its_errant_transactions() {
 
 #[tokio::test]
 async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
-    let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
+    let mut topology = diverged_and_restarted(&["--skip-replica-start=ON"]).await;
     let plan = planned(&topology, "baton").await.unwrap();
     assert_eq!((&plan.donor, plan.note.as_str(), plan.extra.count()), (topology.servers[2].addr(), "", 3), "{plan:?}");
-    assert_eq!(course_of(&topology, &plan).await, Course::Idle);
+    assert_eq!(progress_of(&topology, &plan).await, Course::Idle);
 
     let uuid = topology.servers[0].value("SELECT @@server_uuid").await.unwrap();
-    let result = cloner(&topology.servers[0]).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
+    let result = cloner(&topology.servers[0]).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
     eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
@@ -185,7 +185,7 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     assert_eq!(old.value("SELECT @@server_uuid").await.unwrap(), uuid);
     assert_eq!(old.value("SELECT @@super_read_only").await.unwrap(), "1", "the server starts with super_read_only=ON");
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2");
-    assert_eq!(course_of(&topology, &plan).await, Course::Join);
+    assert_eq!(progress_of(&topology, &plan).await, Course::Join);
 
     // The clone has copied the donor's channel, which is stopped.
     let acts = Acts::new(options());
@@ -197,9 +197,9 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2,3");
     let running = acts.act(old.addr(), Action::Look).await;
     assert_eq!(running.channels[0].receiver, Receiver::Running);
-    assert_eq!(course_of(&topology, &plan).await, Course::Joined);
+    assert_eq!(progress_of(&topology, &plan).await, Course::Joined);
     // A late executor with the same plan is refused and changes nothing.
-    let late = cloner(old).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
+    let late = cloner(old).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert!(matches!(late, Err(CloneError::Refused(_))), "{late:?}");
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2,3");
 }
@@ -210,7 +210,7 @@ const UNTOUCHED: &str = "SELECT CONCAT_WS('-', @@super_read_only, @@offline_mode
 /// Covers each condition that the recipient itself checks before it discards any data.
 #[tokio::test]
 async fn clone_is_refused_if_the_recipient_has_changed() {
-    let topology = left_behind(&[]).await;
+    let topology = diverged_and_restarted(&[]).await;
     let plan = planned(&topology, "baton").await.unwrap();
     let old = &topology.servers[0];
     let refused = async |plan: &Plan, until: Mono, what: &str| {
@@ -222,40 +222,45 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
     };
     let history = "UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME LIKE 'events_statements_%'";
     old.query(history).await.unwrap();
-    refused(&Plan { uuid: "another".to_owned(), ..plan.clone() }, LEADS, "the address belongs to another server").await;
+    refused(
+        &Plan { uuid: "another".to_owned(), ..plan.clone() },
+        LEADER_UNTIL,
+        "the address belongs to another server",
+    )
+    .await;
     refused(&plan, Mono(0), "leadership has expired").await;
     let more = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1".parse().unwrap();
     refused(
         &Plan { extra: plan.extra.union(&more), ..plan.clone() },
-        LEADS,
+        LEADER_UNTIL,
         "the recipient lacks an exported transaction",
     )
     .await;
     let mut holder = old.connect(baton::testing::servers::Account::Baton).await.unwrap();
     mysql_async::prelude::Queryable::query_drop(&mut holder, "DO GET_LOCK('baton.rebuild', 0)").await.unwrap();
-    refused(&plan, LEADS, "another session holds the rebuild lock").await;
+    refused(&plan, LEADER_UNTIL, "another session holds the rebuild lock").await;
     mysql_async::prelude::Queryable::query_drop(&mut holder, "DO RELEASE_ALL_LOCKS(); DO GET_LOCK('baton.claim', 0)")
         .await
         .unwrap();
-    refused(&plan, LEADS, "another session holds the promotion lock").await;
+    refused(&plan, LEADER_UNTIL, "another session holds the promotion lock").await;
     drop(holder);
     let fewer = plan.extra.subtract(&plan.extra);
     let allowed = plan.allowed.subtract(&plan.extra);
     refused(
         &Plan { extra: fewer, allowed, ..plan.clone() },
-        LEADS,
+        LEADER_UNTIL,
         "the recipient has errant transactions that were not exported",
     )
     .await;
     // If the address now belongs to the new primary, that server stays writable.
     let new = &topology.servers[1];
-    let result = cloner(new).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
+    let result = cloner(new).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
     let open = "SELECT CONCAT_WS('-', @@read_only, @@super_read_only, @@offline_mode)";
     assert_eq!(new.value(open).await.unwrap(), "0-0-0");
     // If the address now belongs to a replica, that server keeps replicating.
     let replica = &topology.servers[2];
-    let result = cloner(replica).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
+    let result = cloner(replica).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
     let running = "SELECT SERVICE_STATE FROM performance_schema.replication_connection_status";
     assert_eq!(replica.value(running).await.unwrap(), "ON");
@@ -263,7 +268,7 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
     old.query("SET GLOBAL super_read_only = OFF").await.unwrap();
     for closed in ["OFF", "ON"] {
         old.query(&format!("SET GLOBAL super_read_only = {closed}")).await.unwrap();
-        let result = cloner(old).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
+        let result = cloner(old).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
         assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
         let is = old.value("SELECT CONCAT_WS('-', @@super_read_only, @@offline_mode)").await.unwrap();
         assert_eq!(is, if closed == "ON" { "1-0" } else { "0-0" });
@@ -273,16 +278,16 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
         reason.starts_with("super_read_only on the old primary was off at startup or has been set at runtime"),
         "{reason}"
     );
-    let told = "SELECT GROUP_CONCAT(SQL_TEXT) FROM performance_schema.events_statements_history_long \
+    let statements = "SELECT GROUP_CONCAT(SQL_TEXT) FROM performance_schema.events_statements_history_long \
                 WHERE SQL_TEXT LIKE 'SET @baton_rebuild%'";
-    let told = old.value(told).await.unwrap();
-    assert!(told.contains("IS_USED_LOCK") && !told.contains("IDENTIFIED BY 'baton'"), "{told}");
+    let statements = old.value(statements).await.unwrap();
+    assert!(statements.contains("IS_USED_LOCK") && !statements.contains("IDENTIFIED BY 'baton'"), "{statements}");
 }
 
 /// The documented failover account cannot clone. After the grants that the error messages name, it can.
 #[tokio::test]
 async fn missing_clone_privileges_are_reported_as_grant_statements() {
-    let mut topology = left_behind(&[]).await;
+    let mut topology = diverged_and_restarted(&[]).await;
     for statement in super::grants::statements(Series::Mysql97) {
         topology.servers[1].query(&statement).await.unwrap();
     }
@@ -299,7 +304,7 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     // Without the privilege, no data is discarded, `super_read_only` is on again and `offline_mode` is off.
     let (whole, least) = (planned(&topology, "baton").await.unwrap(), with("least"));
     let recipient = Cloner::connect(topology.servers[0].addr(), &least, &clock()).await.unwrap();
-    let result = recipient.overwrite(&whole, &least, LEADS, BUDGET_MS).await;
+    let result = recipient.overwrite(&whole, &least, LEADER_UNTIL, BUDGET_MS).await;
     assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
     let old = &topology.servers[0];
     assert_eq!(old.value(UNTOUCHED).await.unwrap(), "1-0-DYNAMIC");
@@ -312,8 +317,8 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     topology.servers[0].query(&on_old(&[grant])).await.unwrap();
     topology.servers[0].crash().unwrap();
     topology.servers[0].restart().await.unwrap();
-    let told = planned(&topology, "least").await;
-    let Err(Refusal::Unfit(reason)) = told else { panic!("{told:?}") };
+    let result = planned(&topology, "least").await;
+    let Err(Refusal::Unfit(reason)) = result else { panic!("{result:?}") };
     assert!(reason.contains("run GRANT BACKUP_ADMIN ON *.* TO 'least'@'%' on the primary"), "{reason}");
     let documented = super::grants::block("-- rebuild");
     for statement in &documented {
@@ -326,12 +331,12 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     topology.caught_up(&topology.servers[2], &topology.servers[1]).await.unwrap();
     let plan = planned(&topology, "least").await.unwrap();
     let recipient = Cloner::connect(topology.servers[0].addr(), &least, &clock()).await.unwrap();
-    let result = recipient.overwrite(&plan, &least, LEADS, BUDGET_MS).await;
+    let result = recipient.overwrite(&plan, &least, LEADER_UNTIL, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
     eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
-    let joined = async || Ok(course_of(&topology, &plan).await == Course::Joined);
+    let joined = async || Ok(progress_of(&topology, &plan).await == Course::Joined);
     eventually("the rebuilt server replicates", Duration::from_secs(20), joined).await.unwrap();
 }

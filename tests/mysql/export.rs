@@ -25,7 +25,7 @@ use mysql_async::{BinlogStreamRequest, Conn, prelude::Queryable};
 
 use super::setup::{account, clock, options};
 
-async fn look(server: &Server, now: &Arc<dyn Fn() -> Mono + Send + Sync>) -> Box<Observation> {
+async fn probe(server: &Server, now: &Arc<dyn Fn() -> Mono + Send + Sync>) -> Box<Observation> {
     let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/test", 2000).await.unwrap();
     let glance = Glance { slow: true, budget_ms: 2000, ..Glance::default() };
     let now = Arc::clone(now);
@@ -34,14 +34,14 @@ async fn look(server: &Server, now: &Arc<dyn Fn() -> Mono + Send + Sync>) -> Box
 
 /// Returns the transactions that `seen` has and `primary` lacks. The primary is probed last, as the comparison
 /// requires.
-async fn alone(seen: &Server, primary: &Server) -> GtidSet {
+async fn errant(seen: &Server, primary: &Server) -> GtidSet {
     let now = clock();
-    let mut looks = Vec::new();
+    let mut probes = Vec::new();
     for server in [seen, primary] {
-        looks.push(look(server, &now).await);
+        probes.push(probe(server, &now).await);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    extra(&looks[0], &looks[1]).expect("this version supports detecting errant transactions")
+    extra(&probes[0], &probes[1]).expect("this version supports detecting errant transactions")
 }
 
 fn order(server: &ServerAddr, extra: &GtidSet, folder: &Path) -> Order {
@@ -95,7 +95,7 @@ async fn saved(series: Series, more: &[&str]) {
         old.query(&format!("INSERT INTO app.t VALUES ({id}, 'both')")).await.unwrap();
     }
     topology.caught_up(new, old).await.unwrap();
-    assert!(alone(old, new).await.is_empty() && alone(new, old).await.is_empty());
+    assert!(errant(old, new).await.is_empty() && errant(new, old).await.is_empty());
     new.query(&series.words("STOP REPLICA")).await.unwrap();
     new.query("SET GLOBAL read_only = OFF").await.unwrap();
 
@@ -112,9 +112,9 @@ async fn saved(series: Series, more: &[&str]) {
     for id in 200..205 {
         new.query(&format!("INSERT INTO app.t VALUES ({id}, 'new')")).await.unwrap();
     }
-    let found = alone(old, new).await;
+    let found = errant(old, new).await;
     assert_eq!(found.count(), u64::from(rows) + 1, "{found}");
-    assert_eq!(alone(new, old).await.count(), 5);
+    assert_eq!(errant(new, old).await.count(), 5);
 
     let folder = Folder::new().unwrap();
     let wanted = order(old.addr(), &found, folder.path());
@@ -214,7 +214,7 @@ async fn errant_transactions_of_a_replica_are_picked_out() {
             replica.query("FLUSH BINARY LOGS").await.unwrap();
         }
     }
-    let found = alone(replica, primary).await;
+    let found = errant(replica, primary).await;
     assert!(found.count() == 5 && found.to_string().contains(":repair:1"), "{found}");
     replica.query("FLUSH BINARY LOGS").await.unwrap();
     let files = replica.query("SHOW BINARY LOGS").await.unwrap();
@@ -244,7 +244,7 @@ async fn export_connection_is_not_reported_as_a_replica_or_reader() {
         let mut stream = conn.get_binlog_stream(request).await.unwrap();
         stream.next().await.unwrap().unwrap();
         held.push(stream);
-        let seen = look(server, &clock()).await;
+        let seen = probe(server, &clock()).await;
         assert_eq!((seen.downstream.len(), seen.setup.binlog_readers.len()), (0, shown), "{program}: {seen:?}");
     }
 }

@@ -52,9 +52,9 @@ impl Job {
         let spec = json!({ "credentials": { "secretName": "server" }, "failover": { "export": { "s3": s3 } } });
         let spec: MysqlClusterSpec = serde_json::from_value(spec).unwrap();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let wish = wish(&spec, &BTreeMap::new()).unwrap();
-        let export = Export::of(&key, "uid", &wish, one).unwrap();
-        let Work::Program(program) = export.task(&key, "uid", &wish, one).work else {
+        let settings = wish(&spec, &BTreeMap::new()).unwrap();
+        let export = Export::of(&key, "uid", &settings, one).unwrap();
+        let Work::Program(program) = export.task(&key, "uid", &settings, one).work else {
             panic!("the export Job must run the baton binary")
         };
         let certificate = storage.certificate().unwrap();
@@ -94,9 +94,9 @@ impl Job {
     async fn run(&self) -> Result<String, String> {
         let folder = Folder::new().unwrap();
         let output = timeout(Duration::from_secs(120), self.command(folder.path()).output()).await.unwrap().unwrap();
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(!said.contains(KEY) && !said.contains(KEY_ID), "{said}");
-        if output.status.success() { Ok(said) } else { Err(said) }
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(!printed.contains(KEY) && !printed.contains(KEY_ID), "{printed}");
+        if output.status.success() { Ok(printed) } else { Err(printed) }
     }
 }
 
@@ -175,8 +175,8 @@ async fn errant_transactions_are_exported_to_object_storage() {
     assert!(folder.path().join(file.file_name().unwrap()).exists(), "the Job must have been killed during the upload");
     assert!(!file.exists() && !manifest.exists());
 
-    let said = job.run().await.unwrap();
-    assert!(said.contains(&job.place), "{said}");
+    let printed = job.run().await.unwrap();
+    assert!(printed.contains(&job.place), "{printed}");
     let stored: Manifest = serde_json::from_slice(&std::fs::read(&manifest).unwrap()).unwrap();
     assert_eq!((stored.count, stored.transactions.parse::<GtidSet>().unwrap()), (ROWS as u64, extra));
     let reader = Series::Mysql97.binlog_reader().unwrap();

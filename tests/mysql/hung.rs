@@ -31,17 +31,17 @@ pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Opt
     let pid = server.pid().unwrap();
     eventually("the server has stopped", Duration::from_secs(10), async || Ok(has_stopped(pid))).await.unwrap();
     let until = Instant::now() + BUDGET;
-    let said =
+    let sent =
         tokio::spawn(
             async move { session.change("SET GLOBAL read_only = 1", "SET GLOBAL read_only = 1", until).await },
         );
     sleep(asleep).await;
     server.thaw().unwrap();
-    let told = said.await.unwrap().err().map(|error| error.kind);
+    let error_kind = sent.await.unwrap().err().map(|error| error.kind);
     let gone = format!("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE id = {id}");
     let read = async || Ok(server.value(&gone).await? == "1");
     eventually("the server has processed the statement and closed the session", Duration::from_secs(10), read)
         .await
         .unwrap();
-    (server.value("SELECT @@global.read_only").await.unwrap() == "1", told)
+    (server.value("SELECT @@global.read_only").await.unwrap() == "1", error_kind)
 }

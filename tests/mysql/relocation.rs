@@ -13,7 +13,7 @@ use baton::{
     },
 };
 
-use super::whole::Whole;
+use super::cluster_task::ClusterTask;
 
 /// Starts the chain `primary <- middle <- {a, b}`. Any further servers replicate from the primary.
 async fn chain(series: Series, replicas: u32) -> (Options, Topology) {
@@ -55,9 +55,8 @@ fn follow(view: &ClusterView, replicas: &[ServerAddr], source: &ServerAddr) -> b
 async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series) {
     let (_, mut topology) = chain(series, 3).await;
     let addrs = topology.addresses();
-    let whole = Whole::start(policy(&topology), &addrs[0], 7);
-    whole
-        .until("replicating", |view| follow(view, &addrs[2..], &addrs[1]) && view.replicating.value == Some(true))
+    let task = ClusterTask::start(policy(&topology), &addrs[0], 7);
+    task.until("replicating", |view| follow(view, &addrs[2..], &addrs[1]) && view.replicating.value == Some(true))
         .await;
     topology.servers[0].query("INSERT INTO app.t VALUES (1)").await.unwrap();
     topology.servers[1].crash().unwrap();
@@ -68,23 +67,22 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
             Ok(replica.value("SELECT COUNT(*) FROM app.t").await? == "2")
         })
         .await
-        .unwrap_or_else(|error| panic!("{error}: {:#?}", whole.view.borrow()));
+        .unwrap_or_else(|error| panic!("{error}: {:#?}", task.view.borrow()));
         println!("{series:?}: {} had the row {} ms after the crash", replica.addr(), died.elapsed().as_millis());
     }
     // The two orphaned replicas have no other server close to them, so one replicates from the primary and the other
     // from that replica.
-    whole
-        .until("regrouped", |view| {
-            follow(view, &addrs[2..3], &addrs[0]) && follow(view, &addrs[3..], &addrs[2])
-                || follow(view, &addrs[3..], &addrs[0]) && follow(view, &addrs[2..3], &addrs[3])
-        })
-        .await;
+    task.until("regrouped", |view| {
+        follow(view, &addrs[2..3], &addrs[0]) && follow(view, &addrs[3..], &addrs[2])
+            || follow(view, &addrs[3..], &addrs[0]) && follow(view, &addrs[2..3], &addrs[3])
+    })
+    .await;
     eventually("the relocation has finished", Duration::from_secs(30), async || {
-        Ok(whole.world.records.lock().unwrap().iter().all(|record| record.phase.finished()))
+        Ok(task.world.records.lock().unwrap().iter().all(|record| record.phase.finished()))
     })
     .await
     .unwrap();
-    let records = whole.world.records.lock().unwrap().clone();
+    let records = task.world.records.lock().unwrap().clone();
     assert_eq!(records.len(), 1, "{records:?}");
     let record = &records[0];
     assert_eq!((record.record.as_str(), record.phase, record.epoch.0), ("shop-relocation-1", Phase::Succeeded, 7));
@@ -92,8 +90,8 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
     println!("{series:?}: {:?}", record.timings);
     // When the failed server returns, it still replicates from the primary, and no further relocation starts.
     topology.servers[1].restart().await.unwrap();
-    whole.until("replicating again", |view| view.replicating.value == Some(true)).await;
-    assert_eq!(whole.world.records.lock().unwrap().len(), 1);
+    task.until("replicating again", |view| view.replicating.value == Some(true)).await;
+    assert_eq!(task.world.records.lock().unwrap().len(), 1);
 }
 
 on_series! {

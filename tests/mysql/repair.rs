@@ -8,7 +8,7 @@ use baton::testing::{
 };
 use tokio::time::sleep;
 
-use super::{relocation::policy, whole::Whole};
+use super::{cluster_task::ClusterTask, relocation::policy};
 
 #[tokio::test]
 async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
@@ -27,8 +27,8 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     }
     let mut wanted = policy(&topology);
     wanted.repair_replicas = true;
-    let whole = Whole::start(wanted, &addrs[0], 1);
-    whole.until("replicating", |view| view.replicating.value == Some(true)).await;
+    let task = ClusterTask::start(wanted, &addrs[0], 1);
+    task.until("replicating", |view| view.replicating.value == Some(true)).await;
 
     stopped.query("STOP REPLICA").await.unwrap();
     // Insert an unlogged row on the replica, which conflicts with the primary's next insert.
@@ -55,17 +55,16 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
         Ok((rows.as_str(), closed.as_str()) == ("1", "1"))
     })
     .await
-    .unwrap_or_else(|error| panic!("{error}: {:?}", whole.world.acts.lock().unwrap()));
-    whole
-        .until("reporting the applier error", |view| {
-            view.servers.iter().any(|server| {
-                let problems = server.problems.join(" ");
-                server.addr == addrs[3]
-                    && problems.contains("not repaired automatically: the applier thread stopped with error 1062")
-            })
+    .unwrap_or_else(|error| panic!("{error}: {:?}", task.world.acts.lock().unwrap()));
+    task.until("reporting the applier error", |view| {
+        view.servers.iter().any(|server| {
+            let problems = server.problems.join(" ");
+            server.addr == addrs[3]
+                && problems.contains("not repaired automatically: the applier thread stopped with error 1062")
         })
-        .await;
+    })
+    .await;
     sleep(Duration::from_secs(3)).await;
-    let acts = whole.world.acts.lock().unwrap().clone();
+    let acts = task.world.acts.lock().unwrap().clone();
     assert!(acts.iter().all(|(server, _)| *server != addrs[3]), "{acts:?}");
 }

@@ -168,8 +168,8 @@ async fn threads(series: Series) {
     acts.act(&addrs[1], Action::RestartReceiver).await;
     topology.replicating(&topology.servers[1]).await.unwrap();
     // The receiver reports that it is connected before it requests the first event, so wait for the new dump thread.
-    let anew = async || Ok(topology.servers[0].value(threads).await? != before);
-    eventually("the receiver thread has reconnected", Duration::from_secs(5), anew).await.unwrap();
+    let reconnected = async || Ok(topology.servers[0].value(threads).await? != before);
+    eventually("the receiver thread has reconnected", Duration::from_secs(5), reconnected).await.unwrap();
     assert!(acts.act(&addrs[0], Action::StopReceiver).await.channels.is_empty());
     assert!(acts.act(&addrs[0], Action::StartApplier).await.channels.is_empty());
 

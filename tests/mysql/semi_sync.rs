@@ -29,7 +29,7 @@ use tokio::time::sleep;
 use super::setup::{Acts, options};
 
 /// Test driver that probes the servers and runs the planned semi-sync actions one at a time, as the engine does.
-struct Keeper {
+struct Driver {
     topology: Topology,
     acts: Acts,
     snapshot: Snapshot,
@@ -37,7 +37,7 @@ struct Keeper {
     done: Vec<String>,
 }
 
-impl Keeper {
+impl Driver {
     async fn new(series: Series, replicas: u32, acks: u32) -> Self {
         let topology = Topology::start(&Options::new(series, replicas)).await.unwrap();
         let addrs = topology.addresses();
@@ -45,16 +45,16 @@ impl Keeper {
         policy.servers = addrs.iter().map(|addr| (addr.clone(), Default::default())).collect();
         let mut snapshot = Snapshot { primary: addrs.first().cloned(), ..Snapshot::default() };
         snapshot.adopt(policy.servers.keys());
-        let mut keeper = Self { topology, acts: Acts::new(options()), snapshot, policy, done: Vec::new() };
-        keeper.look().await;
-        keeper
+        let mut driver = Self { topology, acts: Acts::new(options()), snapshot, policy, done: Vec::new() };
+        driver.probe().await;
+        driver
     }
 
     fn addr(&self, index: usize) -> ServerAddr {
         self.topology.servers[index].addr().clone()
     }
 
-    async fn look(&mut self) {
+    async fn probe(&mut self) {
         for index in (0..self.topology.servers.len()).rev() {
             let addr = self.addr(index);
             let seen = self.acts.act(&addr, Action::Look).await;
@@ -67,7 +67,7 @@ impl Keeper {
     async fn settle(&mut self) -> Option<ActionError> {
         let mut refused = None;
         for _ in 0..60 {
-            self.look().await;
+            self.probe().await;
             let Plan { record, duties } = plan(&self.snapshot, &self.policy);
             if let Some(record) = record {
                 self.done.push(format!("record {}", record.ackers.len()));
@@ -100,71 +100,71 @@ impl Keeper {
         self.snapshot.last(&self.addr(0)).unwrap().semi_sync.source.clone().unwrap()
     }
 
-    async fn say(&self, index: usize, text: &str) {
+    async fn execute(&self, index: usize, text: &str) {
         self.topology.servers[index].query(text).await.unwrap();
     }
 
     async fn writes(&self, row: u32) {
-        self.say(0, "CREATE TABLE IF NOT EXISTS app.acks (id INT PRIMARY KEY)").await;
-        self.say(0, &format!("INSERT INTO app.acks VALUES ({row})")).await;
+        self.execute(0, "CREATE TABLE IF NOT EXISTS app.acks (id INT PRIMARY KEY)").await;
+        self.execute(0, &format!("INSERT INTO app.acks VALUES ({row})")).await;
     }
 }
 
-const KEPT: (Option<bool>, &str) = (Some(true), "SemiSync");
+const DURABLE: (Option<bool>, &str) = (Some(true), "SemiSync");
 
 /// Baton enables semi-sync from scratch, reverts each manual change, and disables semi-sync on a replica that it did
 /// not select.
 async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
     let [source, replica] = ["rpl_semi_sync_source", "rpl_semi_sync_replica"].map(|name| series.words(name));
     let [stop, start] = ["STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"].map(|text| series.words(text));
-    let mut keeper = Keeper::new(series, 3, 1).await;
-    assert_eq!(keeper.state().0, Some(false));
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.state(), KEPT, "{:?}", keeper.done);
-    let first = |what: &str| keeper.done.iter().position(|done| done.starts_with(what)).unwrap();
+    let mut driver = Driver::new(series, 3, 1).await;
+    assert_eq!(driver.state().0, Some(false));
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.state(), DURABLE, "{:?}", driver.done);
+    let first = |what: &str| driver.done.iter().position(|done| done.starts_with(what)).unwrap();
     assert!(first("record") < first("Acknowledge") && first("Acknowledge") < first("LosslessSemiSync"));
-    assert!(keeper.source().lossless(), "{:?}", keeper.source());
-    keeper.writes(1).await;
-    keeper.done.clear();
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.done, Vec::<String>::new(), "no further action is expected");
+    assert!(driver.source().lossless(), "{:?}", driver.source());
+    driver.writes(1).await;
+    driver.done.clear();
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.done, Vec::<String>::new(), "no further action is expected");
     for (change, reason) in [
         (format!("SET GLOBAL {source}_timeout = 1000"), "Timeout"),
         (format!("SET GLOBAL {source}_wait_point = 'AFTER_COMMIT'"), "WaitPoint"),
         (format!("SET GLOBAL {source}_enabled = OFF"), "SwitchedOff"),
     ] {
-        keeper.say(0, &change).await;
-        keeper.look().await;
-        assert_eq!(keeper.state(), (Some(false), reason));
+        driver.execute(0, &change).await;
+        driver.probe().await;
+        assert_eq!(driver.state(), (Some(false), reason));
         let started = Instant::now();
-        assert_eq!(keeper.settle().await, None);
+        assert_eq!(driver.settle().await, None);
         println!("{series:?}: {change}: reverted in {:?}", started.elapsed());
-        assert_eq!(keeper.state(), KEPT, "{change}");
+        assert_eq!(driver.state(), DURABLE, "{change}");
     }
-    keeper.writes(2).await;
+    driver.writes(2).await;
     // Server 3 is not one of the two selected semi-sync replicas.
-    keeper.say(3, &format!("SET GLOBAL {replica}_enabled = ON")).await;
-    keeper.say(3, &stop).await;
-    keeper.say(3, &start).await;
+    driver.execute(3, &format!("SET GLOBAL {replica}_enabled = ON")).await;
+    driver.execute(3, &stop).await;
+    driver.execute(3, &start).await;
     sleep(Duration::from_millis(300)).await;
-    keeper.look().await;
-    assert_eq!(keeper.state(), (Some(false), "StrayAcker"));
-    keeper.done.clear();
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.done, ["Acknowledge 3"]);
-    keeper.writes(3).await;
+    driver.probe().await;
+    assert_eq!(driver.state(), (Some(false), "StrayAcker"));
+    driver.done.clear();
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.done, ["Acknowledge 3"]);
+    driver.writes(3).await;
     // Stop the receivers of both semi-sync replicas. Baton restarts one, because commits would otherwise block.
     for index in [1, 2] {
-        keeper.say(index, &stop).await;
+        driver.execute(index, &stop).await;
     }
     sleep(Duration::from_millis(300)).await;
-    assert_eq!(keeper.settle().await, None);
-    keeper.writes(4).await;
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.state(), KEPT, "{:?}", keeper.done);
+    assert_eq!(driver.settle().await, None);
+    driver.writes(4).await;
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.state(), DURABLE, "{:?}", driver.done);
     // The other replica stays as the user stopped it, because commits do not need it.
-    let [primary, acker, ..] = keeper.topology.servers.as_slice() else { unreachable!() };
-    keeper.topology.caught_up(acker, primary).await.unwrap();
+    let [primary, semi_sync_replica, ..] = driver.topology.servers.as_slice() else { unreachable!() };
+    driver.topology.caught_up(semi_sync_replica, primary).await.unwrap();
 }
 
 on_series! {
@@ -174,12 +174,12 @@ on_series! {
 /// The MySQL 5.6 fixture has no semi-sync plugin. Baton changes no setting and reports the missing plugin.
 #[tokio::test]
 async fn a_missing_plugin_is_reported_on_mysql_56() {
-    let mut keeper = Keeper::new(Series::Mysql56, 1, 1).await;
-    let refused = keeper.settle().await;
+    let mut driver = Driver::new(Series::Mysql56, 1, 1).await;
+    let refused = driver.settle().await;
     assert!(matches!(refused, Some(ActionError::Refused { .. })), "{refused:?}");
-    assert_eq!(keeper.state(), (Some(false), "PluginMissing"));
-    assert!(keeper.done.iter().all(|done| done.starts_with("LoadSemiSync") || done.starts_with("record")));
-    keeper.writes(1).await;
+    assert_eq!(driver.state(), (Some(false), "PluginMissing"));
+    assert!(driver.done.iter().all(|done| done.starts_with("LoadSemiSync") || done.starts_with("record")));
+    driver.writes(1).await;
 }
 
 #[tokio::test]
@@ -212,17 +212,17 @@ async fn newly_loaded_plugin_gets_all_lossless_settings() {
 /// Semi-sync is not enabled on the primary while it has fewer replicas than a commit would wait for.
 #[tokio::test]
 async fn semi_sync_is_not_enabled_with_too_few_replicas() {
-    let mut keeper = Keeper::new(Series::Mysql97, 1, 2).await;
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.state(), (Some(false), "TooFewAckers"));
-    assert!(!keeper.source().enabled);
-    keeper.writes(1).await;
-    keeper.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-    assert_eq!(keeper.settle().await, None);
-    assert_eq!(keeper.state(), KEPT);
-    let ackers = BTreeSet::from([keeper.addr(1)]);
-    let written = Membership { source: keeper.addr(0), acks: 1, ackers, uuids: [].into() };
-    assert_eq!(keeper.snapshot.ledger.written, Some(written));
-    assert!(keeper.snapshot.at > Mono(0));
-    keeper.writes(2).await;
+    let mut driver = Driver::new(Series::Mysql97, 1, 2).await;
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.state(), (Some(false), "TooFewAckers"));
+    assert!(!driver.source().enabled);
+    driver.writes(1).await;
+    driver.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    assert_eq!(driver.settle().await, None);
+    assert_eq!(driver.state(), DURABLE);
+    let ackers = BTreeSet::from([driver.addr(1)]);
+    let written = Membership { source: driver.addr(0), acks: 1, ackers, uuids: [].into() };
+    assert_eq!(driver.snapshot.ledger.written, Some(written));
+    assert!(driver.snapshot.at > Mono(0));
+    driver.writes(2).await;
 }

@@ -28,7 +28,7 @@ use mysql_async::prelude::Queryable;
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use super::{
-    looks::{Watched, pace},
+    probes::{Watched, pace},
     setup::{clock, free_port, options},
 };
 
@@ -101,14 +101,22 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     } else {
         assert!(fenced.is_err(), "{series:?}: fencing cannot be confirmed without offline_mode");
     }
-    let told = acknowledged.load(Ordering::SeqCst);
+    let confirmed = acknowledged.load(Ordering::SeqCst);
     drop(frozen);
     let count = async || server.value("SELECT COUNT(*) FROM app.t").await.unwrap().parse::<u64>().unwrap();
     if series.version().has_offline_mode() {
-        eventually("the hanging commit completes", Duration::from_secs(10), async || Ok(count().await == told + 1))
-            .await
-            .unwrap();
-        assert_eq!(acknowledged.load(Ordering::SeqCst), told, "the hanging commit must not be confirmed to the client");
+        eventually(
+            "the hanging commit completes",
+            Duration::from_secs(10),
+            async || Ok(count().await == confirmed + 1),
+        )
+        .await
+        .unwrap();
+        assert_eq!(
+            acknowledged.load(Ordering::SeqCst),
+            confirmed,
+            "the hanging commit must not be confirmed to the client"
+        );
     } else {
         let (healed, ..) = watched.until(|look| !hang(look)).await;
         assert!(healed.is_ok(), "{series:?}");
@@ -127,8 +135,8 @@ async fn a_canary_shows_a_stall_without_clients() {
     let disk = Disk::new(400).unwrap();
     let server = server(Series::Mysql97, &disk, free_port()).await;
     let (_sender, options_of) = watch::channel(Arc::new(options()));
-    let sing = || tokio::spawn(Canary { addr: server.addr().clone(), options: options_of.clone() }.run());
-    let first = sing();
+    let start_canary = || tokio::spawn(Canary { addr: server.addr().clone(), options: options_of.clone() }.run());
+    let first = start_canary();
     let beats = async || {
         let beat = server.value("SELECT beat FROM baton.canary").await.unwrap_or_default();
         beat.parse::<u64>().unwrap_or_default()
@@ -139,7 +147,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     drop(watched.until(hang).await);
     // The first canary's task ends, but its commit still hangs on the server.
     first.abort();
-    let second = sing();
+    let second = start_canary();
     tokio::time::sleep(Duration::from_secs(3)).await;
     let writing =
         "SELECT COUNT(*) FROM performance_schema.threads WHERE PROCESSLIST_INFO LIKE 'INSERT INTO baton.canary%'";
@@ -150,7 +158,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     second.abort();
     // The canary does not write to a read-only server.
     server.query("SET GLOBAL read_only = ON").await.unwrap();
-    let third = sing();
+    let third = start_canary();
     tokio::time::sleep(Duration::from_secs(3)).await;
     let silent = beats().await;
     tokio::time::sleep(Duration::from_secs(2)).await;

@@ -15,9 +15,9 @@ use baton::{
 use futures::{FutureExt, future::BoxFuture};
 use jiff::Timestamp;
 
-use crate::world::{ANN, Made, World, failover};
+use crate::world::{ANN, FakeCluster, World, failover};
 
-fn cluster(key: &ClusterKey, made: &Made) -> Option<Cluster> {
+fn cluster(key: &ClusterKey, made: &FakeCluster) -> Option<Cluster> {
     let picture = made.picture.clone().filter(|_| !made.unseen)?;
     Some(Cluster {
         key: key.clone(),
@@ -51,26 +51,26 @@ impl Clusters for World {
     }
 
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>> {
-        self.heard(&to);
+        self.log_request(&to);
         async { Ok(()) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        self.heard(&wish);
-        let record = (!matches!(wish, Wish::Operation(_))).then(|| failover(&key.name, "Succeeded", 0));
+    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+        self.log_request(&request);
+        let record = (!matches!(request, Wish::Operation(_))).then(|| failover(&key.name, "Succeeded", 0));
         async { Ok(record) }.boxed()
     }
 
     fn register(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
-        self.heard(&format!("a change of {key}"));
+        self.log_request(&format!("a change of {key}"));
         let mut clusters = self.made();
         let registered = &mut clusters.get_mut(key).unwrap().registered;
         let changed = registered.changed(Timestamp::now(), ANN, change).map(|now| *registered = Arc::new(now));
         async { changed }.boxed()
     }
 
-    fn acknowledge(&self, key: &ClusterKey, which: Which, said: Said) -> BoxFuture<'_, Result<(), String>> {
-        self.heard(&said);
+    fn acknowledge(&self, key: &ClusterKey, which: Which, acknowledgment: Said) -> BoxFuture<'_, Result<(), String>> {
+        self.log_request(&acknowledgment);
         let mut clusters = self.made();
         let records = &mut clusters.get_mut(key).unwrap().records;
         for record in records.iter_mut().filter(|record| which(record)) {
@@ -84,7 +84,7 @@ impl Clusters for World {
     }
 
     fn let_act(&self, acts: bool) -> BoxFuture<'_, Result<(), String>> {
-        self.heard(&acts);
+        self.log_request(&acts);
         let what = if acts { "enable-global-recoveries" } else { "disable-global-recoveries" };
         self.switched.lock().unwrap().push(Deed::new(Timestamp::now(), what, None, ANN, ""));
         async { Ok(()) }.boxed()

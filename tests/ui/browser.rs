@@ -26,9 +26,9 @@ async fn pages_work_in_a_real_browser() {
         .await
         .expect("browser.mjs must finish within 15 min")
         .unwrap();
-    let said = String::from_utf8_lossy(&ended.stdout);
-    assert!(ended.status.success(), "{said}\n{}", String::from_utf8_lossy(&ended.stderr));
-    println!("{said}");
+    let printed = String::from_utf8_lossy(&ended.stdout);
+    assert!(ended.status.success(), "{printed}\n{}", String::from_utf8_lossy(&ended.stderr));
+    println!("{printed}");
 }
 
 #[tokio::test]

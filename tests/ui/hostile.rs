@@ -98,7 +98,7 @@ const HEADERS: &[&str] = &[
 ];
 
 /// A generated request.
-struct Asked {
+struct Generated {
     text: Vec<u8>,
     /// Whether the path is under `/api/`.
     api: bool,
@@ -173,7 +173,7 @@ fn page(random: &mut Random) -> String {
 }
 
 /// Generates the JSON body of a page action, with arbitrary field values.
-fn deed(random: &mut Random) -> String {
+fn action_body(random: &mut Random) -> String {
     let acts = [
         "switchover",
         "failover",
@@ -201,7 +201,7 @@ fn deed(random: &mut Random) -> String {
     body
 }
 
-fn request(random: &mut Random, calls: &[Call]) -> Asked {
+fn request(random: &mut Random, calls: &[Call]) -> Generated {
     let (api, acts) = (random.chance(80), random.chance(30));
     let (mut method, mut path, mut body) = ("GET", String::new(), String::new());
     if api {
@@ -210,7 +210,7 @@ fn request(random: &mut Random, calls: &[Call]) -> Asked {
         let what = random.pick(&["plan", "do"]);
         let whom = ["clusters/prod/shop", "clusters/prod/crm", "clusters/prod/mail", "clusters/prod/none", "operator"];
         (method, path) = ("POST", format!("/web/{}/{what}", random.pick(&whom)));
-        body = deed(random);
+        body = action_body(random);
     } else {
         path.push_str(&page(random));
     }
@@ -246,7 +246,7 @@ fn request(random: &mut Random, calls: &[Call]) -> Asked {
         _ => format!("{}\r\nTransfer-Encoding: chunked", body.len()),
     };
     write!(text, "Content-Length: {length}\r\n\r\n{body}").unwrap();
-    Asked {
+    Generated {
         text: text.into_bytes(),
         api: path.starts_with("/api/"),
         head: method == "HEAD",
@@ -273,7 +273,7 @@ fn status(answer: &str) -> u16 {
 }
 
 /// Returns the problem with a response, or `None` if it is acceptable.
-fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
+fn fault(asked: &Generated, answer: &[u8]) -> Option<&'static str> {
     let answer = String::from_utf8_lossy(answer);
     let answer = answer.trim_start_matches(CONTINUE);
     let Some((head, body)) = answer.split_once("\r\n\r\n") else {
@@ -295,18 +295,18 @@ fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
     if asked.head {
         return None;
     }
-    let told: Option<Value> = serde_json::from_str(body).ok();
-    let refused = told.as_ref().is_some_and(|told| told["Code"] == "ERROR" && told["Message"].is_string());
+    let parsed: Option<Value> = serde_json::from_str(body).ok();
+    let refused = parsed.as_ref().is_some_and(|parsed| parsed["Code"] == "ERROR" && parsed["Message"].is_string());
     if !asked.api {
         return (status >= 500 && !refused).then_some("the page returned a server error");
     }
-    let Some(told) = told else { return Some("the response is not JSON") };
+    let Some(parsed) = parsed else { return Some("the response is not JSON") };
     match status {
         200 => refused.then_some("an error response has status 200"),
         401 | 403 | 429 | 500 | 503 => {
-            (!refused && told != "Not leader").then_some("the error response has no message")
+            (!refused && parsed != "Not leader").then_some("the error response has no message")
         }
-        _ => (told != "Not leader").then_some("the API does not use this status code"),
+        _ => (parsed != "Not leader").then_some("the API does not use this status code"),
     }
 }
 

@@ -8,7 +8,7 @@ use baton::http::orchestrator;
 use regex::Regex;
 use tower::ServiceExt;
 
-use super::{World, failover, key, pages, read, words};
+use super::{World, failover, key, pages, read, visible_text};
 
 /// Resolves `link` relative to the page at `path`, as a browser does.
 fn follow(path: &str, link: &str) -> String {
@@ -40,7 +40,7 @@ fn links(path: &str, page: &str) -> Vec<String> {
 }
 
 /// Requests `path` and returns the target of the redirect.
-async fn led(router: &Router, path: &str) -> String {
+async fn redirect_target(router: &Router, path: &str) -> String {
     let answer = router.clone().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
     assert!(answer.status().is_redirection(), "{path}: {}", answer.status());
     follow(path, answer.headers()["location"].to_str().unwrap())
@@ -50,9 +50,9 @@ async fn led(router: &Router, path: &str) -> String {
 async fn every_link_works_under_a_path_prefix() {
     let served = orchestrator::below("/baton", pages(&World::of(5)));
     for typed in ["/baton", "/baton/", "/baton/web"] {
-        assert_eq!(led(&served, typed).await, "/baton/web/", "{typed}");
+        assert_eq!(redirect_target(&served, typed).await, "/baton/web/", "{typed}");
     }
-    assert_eq!(led(&served, "/").await, "/web/", "a proxy may have removed the prefix");
+    assert_eq!(redirect_target(&served, "/").await, "/web/", "a proxy may have removed the prefix");
     let (mut left, mut seen) = (vec!["/baton/web/".to_owned()], BTreeSet::new());
     while let Some(path) = left.pop() {
         assert!(path.starts_with("/baton/web/"), "{path}");
@@ -75,16 +75,16 @@ async fn pagination_links_reach_the_whole_history() {
     world.made().get_mut(&key("shop")).unwrap().records = records.collect();
     let pages = pages(&world);
     let mut path = "/web/clusters/prod/shop".to_owned();
-    let mut told = Vec::new();
+    let mut counts = Vec::new();
     loop {
         let page = read(&pages, &path).await;
-        told.push(page.matches("recoveries/shop-").count());
+        counts.push(page.matches("recoveries/shop-").count());
         let older = links(&path, &page).into_iter().find(|link| link.contains("skip="));
         let Some(older) = older else { break };
         path = older;
     }
-    assert_eq!((told, path.as_str()), (vec![25, 200, 5], "/web/history?q=prod/shop&skip=225"));
-    let all = words(&read(&pages, "/web/history").await);
+    assert_eq!((counts, path.as_str()), (vec![25, 200, 5], "/web/history?q=prod/shop&skip=225"));
+    let all = visible_text(&read(&pages, "/web/history").await);
     assert!(all.contains("billing-4") && all.contains("Older entries (31)"), "{all}");
 }
 
@@ -116,7 +116,7 @@ async fn orchestrator_urls_redirect_to_equivalent_pages() {
         ("status", "operator"),
     ] {
         let (old, new) = (format!("/orc/web/{old}"), format!("/orc/web/{new}"));
-        assert_eq!(led(&served, &old).await, new, "{old}");
+        assert_eq!(redirect_target(&served, &old).await, new, "{old}");
         read(&served, &new).await;
     }
 }

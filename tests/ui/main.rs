@@ -5,14 +5,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub, reason = "a test")]
 
 mod api;
+mod audit;
 mod browser;
 mod hostile;
 mod links;
-mod operated;
+mod operations;
 #[path = "../../crates/baton-engine/tests/simulation/random.rs"]
 mod random;
 mod served;
-mod told;
 mod world;
 
 use std::{io::Read, sync::Arc, time::Duration};
@@ -57,7 +57,7 @@ async fn read(router: &Router, path: &str) -> String {
 }
 
 /// Returns the visible text of a page's main content, without markup.
-fn words(html: &str) -> String {
+fn visible_text(html: &str) -> String {
     let mut text = String::new();
     let mut within = false;
     for letter in html.split_once("<main").unwrap_or(("", html)).1.chars() {
@@ -77,28 +77,28 @@ fn words(html: &str) -> String {
 #[tokio::test]
 async fn overview_lists_the_most_urgent_clusters_first() {
     let pages = pages(&World::of(8));
-    let text = words(&read(&pages, "/web/").await);
+    let text = visible_text(&read(&pages, "/web/").await);
     let place = |what: &str| text.find(what).unwrap_or_else(|| panic!("no {what} in {text}"));
     let order = ["billing prod", "crm prod", "wiki prod", "mail prod", "tenant-005 prod"].map(place);
     assert!(order.is_sorted(), "{text}");
-    let told = regex::Regex::new(r"DeadPrimary for \d+s in progress, promoting the new primary").unwrap();
-    assert!(told.is_match(&text), "{text}");
+    let pattern = regex::Regex::new(r"DeadPrimary for \d+s in progress, promoting the new primary").unwrap();
+    assert!(pattern.is_match(&text), "{text}");
     assert!(text.contains("Paused"), "{text}");
 }
 
 #[tokio::test]
 async fn clusters_are_found_by_their_servers() {
     let pages = pages(&World::of(300));
-    let text = words(&read(&pages, "/web/?q=TENANT-017-db-2").await);
+    let text = visible_text(&read(&pages, "/web/?q=TENANT-017-db-2").await);
     assert!(text.contains("1 of 300 clusters") && text.contains("tenant-017-db-2:3306"), "{text}");
-    assert!(words(&read(&pages, "/web/?q=no-such").await).contains("0 of 300 clusters"));
+    assert!(visible_text(&read(&pages, "/web/?q=no-such").await).contains("0 of 300 clusters"));
 }
 
 #[tokio::test]
 async fn cluster_page_uses_the_same_text_as_the_plugin() {
     let pages = pages(&World::of(5));
-    let text = words(&read(&pages, "/web/clusters/prod/crm").await);
-    for told in [
+    let text = visible_text(&read(&pages, "/web/clusters/prod/crm").await);
+    for expected in [
         "warning : NotReplicating for 12m",
         "applier thread is stopped: error 1062: Duplicate entry",
         "If the primary died now, Baton would fail over:",
@@ -106,9 +106,9 @@ async fn cluster_page_uses_the_same_text_as_the_plugin() {
         "42 s",
         "Restrictions on automatic failover",
     ] {
-        assert_eq!(text.contains(told), told != "Restrictions on automatic failover", "{told}: {text}");
+        assert_eq!(text.contains(expected), expected != "Restrictions on automatic failover", "{expected}: {text}");
     }
-    let text = words(&read(&pages, "/web/clusters/prod/mail").await);
+    let text = visible_text(&read(&pages, "/web/clusters/prod/mail").await);
     assert!(text.contains("the cluster is paused; resume it with kubectl baton -n prod resume mail"), "{text}");
     let (status, text) = answer(&pages, Request::get("/web/clusters/prod/none").body(Body::empty()).unwrap()).await;
     assert!(status == 404 && text.contains("The cluster or failover does not exist"), "{text}");
@@ -117,8 +117,8 @@ async fn cluster_page_uses_the_same_text_as_the_plugin() {
 #[tokio::test]
 async fn recovery_page_shows_a_timeline() {
     let pages = pages(&World::of(5));
-    let text = words(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
-    for told in [
+    let text = visible_text(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
+    for expected in [
         "shop-db-2:3306 became the writable primary after 740 ms; no confirmed write was lost",
         "-120 ms observed shop-db-2:3306: the receiver thread is reconnecting after error 2003",
         "740 ms milestone writes possible again",
@@ -126,11 +126,11 @@ async fn recovery_page_shows_a_timeline() {
         "shop-db-3:3306 was eligible: rule Neutral, lacks 4 transactions",
         "page-on-call on PostFailover: Failed",
     ] {
-        assert!(text.contains(told), "{told}: {text}");
+        assert!(text.contains(expected), "{expected}: {text}");
     }
-    assert!(words(&read(&pages, "/web/history").await).contains("shop-4 shop"));
-    assert!(words(&read(&pages, "/web/operator").await).contains("baton-0"));
-    assert!(words(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary on billing-db-1:3306"));
+    assert!(visible_text(&read(&pages, "/web/history").await).contains("shop-4 shop"));
+    assert!(visible_text(&read(&pages, "/web/operator").await).contains("baton-0"));
+    assert!(visible_text(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary on billing-db-1:3306"));
 }
 
 /// Names and error messages come from MySQL servers and are untrusted, so pages must escape them.
@@ -190,7 +190,7 @@ async fn plans_describe_the_action_and_change_nothing() {
     let labels = [("kustomize.toolkit.fluxcd.io/name".to_owned(), "databases".to_owned())];
     world.made().get_mut(&key("mail")).unwrap().object.metadata.labels = Some(labels.into());
     let pages = pages(&world);
-    for (name, asked, told, possible) in [
+    for (name, asked, expected, possible) in [
         ("mail", json!({ "act": "resume" }), "Flux manages mail", true),
         ("shop", json!({ "act": "switchover" }), "dry run passed: Baton can switch over from shop-db-1:3306 to", true),
         ("billing", json!({ "act": "switchover" }), "FAILED", false),
@@ -218,7 +218,7 @@ async fn plans_describe_the_action_and_change_nothing() {
         ("shop", json!({ "act": "pause" }), "takes no automatic action", true),
     ] {
         let (status, text) = post(&pages, &format!("{name}/plan"), asked.clone()).await;
-        assert!(status == 200 && text.contains(told), "{asked}: {text}");
+        assert!(status == 200 && text.contains(expected), "{asked}: {text}");
         assert_eq!(!text.contains(" disabled>"), possible, "{asked}: {text}");
     }
     assert_eq!(world.asked(), "");
@@ -253,8 +253,8 @@ async fn actions_make_the_same_requests_as_the_plugin() {
     ] {
         let (status, text) = post(&pages, "shop/do", asked.clone()).await;
         assert!(status == 200 && text.contains("✓ Done"), "{asked}: {text}");
-        let heard = world.asked();
-        assert!(heard.contains(wanted), "{asked}: {heard}");
+        let requests = world.asked();
+        assert!(requests.contains(wanted), "{asked}: {requests}");
     }
     for asked in [
         json!({ "act": "maintain", "server": server, "minutes": "30" }),
@@ -272,9 +272,9 @@ async fn history_lists_operations_with_their_requester() {
     let moved = json!({ "act": "move", "server": "shop-db-3:3306", "source": "shop-db-2:3306", "reason": "new disk" });
     post(&pages, "shop/do", moved).await;
     for path in ["/web/history", "/web/clusters/prod/shop"] {
-        let text = words(&read(&pages, path).await);
-        let told = text.find("Relocate on shop-db-3:3306 to source shop-db-2:3306 Succeeded new disk (web page)");
-        assert!(told.is_some() && told < text.find("shop-4"), "{path}: {text}");
+        let text = visible_text(&read(&pages, path).await);
+        let position = text.find("Relocate on shop-db-3:3306 to source shop-db-2:3306 Succeeded new disk (web page)");
+        assert!(position.is_some() && position < text.find("shop-4"), "{path}: {text}");
     }
 }
 
@@ -343,10 +343,10 @@ async fn event_stream_sends_only_changed_parts() {
     world.change("tenant-042", |made| {
         made.seen.server("tenant-042-db-2").observation.channels[0].seconds_behind = Some(7);
     });
-    let told = timeout(Duration::from_secs(5), events.next()).await.unwrap().unwrap().unwrap();
-    let told = String::from_utf8(told.to_vec()).unwrap();
+    let event = timeout(Duration::from_secs(5), events.next()).await.unwrap().unwrap().unwrap();
+    let event = String::from_utf8(event.to_vec()).unwrap();
     assert!(before.elapsed() < Duration::from_secs(2), "the event arrived after {:?}", before.elapsed());
-    assert!(told.contains("tenant-042") && told.contains("7 s") && !told.contains("tenant-041"), "{told}");
+    assert!(event.contains("tenant-042") && event.contains("7 s") && !event.contains("tenant-041"), "{event}");
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 /// One fake cluster.
-pub struct Made {
+pub struct FakeCluster {
     pub seen: snapshot::Cluster,
     pub policy: Policy,
     pub object: MysqlCluster,
@@ -55,12 +55,12 @@ pub struct Made {
 /// All fake clusters and a log of the requested actions.
 #[derive(Default)]
 pub struct World {
-    pub clusters: Mutex<BTreeMap<ClusterKey, Made>>,
+    pub clusters: Mutex<BTreeMap<ClusterKey, FakeCluster>>,
     pub asked: Mutex<Vec<String>>,
     /// Audit entries for enabling and disabling recoveries globally.
     pub switched: Mutex<Vec<Deed>>,
     /// Whether to simulate that no operator replica is the leader.
-    pub unled: AtomicBool,
+    pub leaderless: AtomicBool,
 }
 
 /// Author that is recorded for changes made through the API.
@@ -74,7 +74,7 @@ fn ago(minutes: i64) -> Timestamp {
     Timestamp::now() - SignedDuration::from_mins(minutes)
 }
 
-impl Made {
+impl FakeCluster {
     /// Creates a healthy cluster with a primary and `replicas` replicas.
     pub fn new(name: &str, replicas: usize) -> Self {
         let mut seen = snapshot::Cluster::default();
@@ -101,13 +101,13 @@ impl Made {
             picture: None,
             unseen: false,
         };
-        made.look(3);
-        made.tell(ago(60 * 24 * 3));
+        made.probe(3);
+        made.update_status(ago(60 * 24 * 3));
         made
     }
 
     /// Probes all servers `times` times, one second apart.
-    pub fn look(&mut self, times: usize) {
+    pub fn probe(&mut self, times: usize) {
         for _ in 0..times {
             self.seen.advance(1000);
             self.seen.look();
@@ -115,7 +115,7 @@ impl Made {
     }
 
     /// Updates the cluster's status from the probe results, as the operator does.
-    pub fn tell(&mut self, now: Timestamp) {
+    pub fn update_status(&mut self, now: Timestamp) {
         let picture = self.now();
         let shown = Shown {
             generation: Some(1),
@@ -165,9 +165,9 @@ impl Made {
 }
 
 /// Builds an operation that has just succeeded.
-fn operation(wish: &MysqlOperationSpec) -> MysqlOperation {
+fn operation(request: &MysqlOperationSpec) -> MysqlOperation {
     let made = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation", "spec": wish,
+    let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation", "spec": request,
         "metadata": { "name": "page-7", "creationTimestamp": made }, "status": { "phase": "Succeeded" } });
     serde_json::from_value(object).unwrap()
 }
@@ -213,32 +213,32 @@ pub fn failover(name: &str, phase: &str, minutes: i64) -> MysqlFailover {
 }
 
 /// Builds a cluster whose primary is dead and whose failover is running.
-fn dying() -> Made {
-    let mut made = Made::new("billing", 3);
+fn dying() -> FakeCluster {
+    let mut made = FakeCluster::new("billing", 3);
     made.seen.fail("billing-db-1", FailureKind::Refused);
     for number in 2..=4 {
         made.seen.lose_source(&format!("billing-db-{number}"));
     }
-    made.look(4);
+    made.probe(4);
     made.records = vec![failover("billing", "Promoting", 0)];
     made
 }
 
 /// Builds a cluster in which one replica's applier has stopped and another replica lags.
-fn limping() -> Made {
-    let mut made = Made::new("crm", 3);
+fn degraded() -> FakeCluster {
+    let mut made = FakeCluster::new("crm", 3);
     let channel = &mut made.seen.server("crm-db-3").observation.channels[0];
     channel.applier_running = false;
     channel.applier_error =
         Some(ThreadError { code: 1062, message: "Duplicate entry '7' for key 'PRIMARY'".to_owned() });
     made.seen.server("crm-db-4").observation.channels[0].seconds_behind = Some(42);
-    made.look(3);
+    made.probe(3);
     made
 }
 
 /// Builds a cluster after a failover, with semi-sync and an intermediate primary.
-fn recovered() -> Made {
-    let mut made = Made::new("shop", 4);
+fn recovered() -> FakeCluster {
+    let mut made = FakeCluster::new("shop", 4);
     let source = SemiSyncSource {
         enabled: true,
         active: true,
@@ -258,7 +258,7 @@ fn recovered() -> Made {
     }
     made.seen.server("shop-db-5").observation.channels.clear();
     made.seen.follow("shop-db-5", "shop-db-2");
-    made.look(3);
+    made.probe(3);
     made.records = vec![failover("shop", "Succeeded", 60 * 30)];
     let tag = |registered: &mut MysqlRegistrationSpec| {
         let (server, name) = ("shop-db-5:3306".to_owned(), "role".to_owned());
@@ -269,8 +269,8 @@ fn recovered() -> Made {
     made
 }
 
-fn held() -> Made {
-    let mut made = Made::new("mail", 1);
+fn paused_cluster() -> FakeCluster {
+    let mut made = FakeCluster::new("mail", 1);
     made.policy.paused = true;
     made.object.spec.paused = true;
     made
@@ -279,29 +279,29 @@ fn held() -> Made {
 impl World {
     /// Creates one cluster in each state, then adds healthy clusters until there are `count`.
     pub fn of(count: usize) -> Arc<Self> {
-        let mut unseen = Made::new("wiki", 1);
+        let mut unseen = FakeCluster::new("wiki", 1);
         (unseen.unseen, unseen.object.status) = (true, None);
-        let mut all = vec![dying(), limping(), recovered(), held()];
+        let mut all = vec![dying(), degraded(), recovered(), paused_cluster()];
         for (made, minutes) in all.iter_mut().zip([0, 12, 90, 300]) {
-            made.tell(ago(minutes));
+            made.update_status(ago(minutes));
         }
         all.push(unseen);
-        all.extend((all.len()..count).map(|number| Made::new(&format!("tenant-{number:03}"), 2)));
+        all.extend((all.len()..count).map(|number| FakeCluster::new(&format!("tenant-{number:03}"), 2)));
         let named = all.into_iter().map(|made| (key(&made.policy.cluster_name), made));
         Arc::new(Self { clusters: Mutex::new(named.collect()), ..Self::default() })
     }
 
-    pub fn made(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Made>> {
+    pub fn made(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, FakeCluster>> {
         self.clusters.lock().unwrap()
     }
 
     /// Modifies a cluster, probes it and updates its status.
-    pub fn change(&self, name: &str, change: impl FnOnce(&mut Made)) {
+    pub fn change(&self, name: &str, change: impl FnOnce(&mut FakeCluster)) {
         let mut clusters = self.made();
         let made = clusters.get_mut(&key(name)).unwrap();
         change(made);
-        made.look(1);
-        made.tell(Timestamp::now());
+        made.probe(1);
+        made.update_status(Timestamp::now());
     }
 
     /// Returns and clears the log of requested actions.
@@ -309,7 +309,7 @@ impl World {
         std::mem::take(&mut *self.asked.lock().unwrap()).join("\n")
     }
 
-    pub fn heard(&self, what: &impl std::fmt::Debug) {
+    pub fn log_request(&self, what: &impl std::fmt::Debug) {
         self.asked.lock().unwrap().push(format!("{what:?}"));
     }
 }
@@ -324,13 +324,13 @@ impl Source for World {
     }
 
     fn node(&self) -> Node {
-        let leader = (!self.unled.load(Ordering::Relaxed)).then(|| "baton-0".to_owned());
+        let leader = (!self.leaderless.load(Ordering::Relaxed)).then(|| "baton-0".to_owned());
         Node { name: "baton-1".to_owned(), leader, leads: false, version: "1.0.0" }
     }
 
-    fn check(&self, key: &ClusterKey, wish: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
-        assert!(wish.dry_run, "a plan must be a dry run");
-        let to = match wish.to.as_ref().map(|to| to.parse()).transpose() {
+    fn check(&self, key: &ClusterKey, request: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
+        assert!(request.dry_run, "a plan must be a dry run");
+        let to = match request.to.as_ref().map(|to| to.parse()).transpose() {
             Ok(to) => to,
             Err(wrong) => return async move { Err(format!("{wrong}")) }.boxed(),
         };
@@ -342,21 +342,21 @@ impl Source for World {
         let checks = checked.checks.iter();
         let checks = checks.map(|check| json!({ "name": check.name, "passed": check.passed, "detail": check.detail }));
         let phase = if checked.servers().is_some() { "Succeeded" } else { "Refused" };
-        let mut told = MysqlSwitchover::new("dry", wish);
+        let mut result = MysqlSwitchover::new("dry", request);
         let status: Value = json!({
             "phase": phase, "from": checked.from.as_ref().map(ToString::to_string), "to": checked.to.as_ref().map(ToString::to_string),
             "checks": checks.collect::<Vec<_>>(), "message": (phase == "Refused").then(|| checked.objections()),
         });
-        told.status = Some(serde_json::from_value(status).unwrap());
-        async move { Ok(told) }.boxed()
+        result.status = Some(serde_json::from_value(status).unwrap());
+        async move { Ok(result) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        self.heard(&wish);
+    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+        self.log_request(&request);
         let name = key.name.clone();
-        if let Wish::Operation(wish) = &wish {
+        if let Wish::Operation(request) = &request {
             let host = |server: &str| server.split(':').next().unwrap().to_owned();
-            let (server, source) = (host(&wish.server), wish.source.as_deref().map(host));
+            let (server, source) = (host(&request.server), request.source.as_deref().map(host));
             let known = self.made()[key].seen.names().to_owned();
             if source.as_ref() == Some(&server) || !source.iter().chain([&server]).all(|name| known.contains(name)) {
                 return async { Err("the server is not part of this cluster".to_owned()) }.boxed();
@@ -366,7 +366,7 @@ impl Source for World {
                     made.seen.server(&server).observation.channels.clear();
                     made.seen.follow(&server, &source);
                 }
-                made.operations.push(operation(wish));
+                made.operations.push(operation(request));
             });
             return async { Ok(None) }.boxed();
         }
@@ -374,7 +374,7 @@ impl Source for World {
     }
 
     fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
-        self.heard(&change);
+        self.log_request(&change);
         self.change(&key.name, |made| match change {
             Change::Pause { paused, .. } => (made.policy.paused, made.object.spec.paused) = (paused, paused),
             Change::Maintain { server, rest: Some(_) } => drop(made.policy.maintenance.insert(server.parse().unwrap())),

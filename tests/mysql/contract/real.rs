@@ -27,7 +27,7 @@ use mysql_async::{Error, prelude::Queryable};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use super::{
-    script::{Bench, Fate, Setup},
+    script::{Bench, ProcessEvent, Setup},
     simulated::BUDGET_MS,
 };
 
@@ -37,7 +37,7 @@ const WAIT: Duration = Duration::from_secs(60);
 pub struct Real {
     topology: Topology,
     executors: Vec<MysqlServers>,
-    looks: MysqlServers,
+    prober: MysqlServers,
     _options: watch::Sender<Arc<Options>>,
     before: Vec<u64>,
     rows: u64,
@@ -82,7 +82,7 @@ impl Real {
         let executors = || MysqlServers::new(receiver.clone(), Arc::clone(&clock));
         let mut real = Self {
             executors: vec![executors(), executors()],
-            looks: executors(),
+            prober: executors(),
             _options: sender,
             before: vec![0; topology.servers.len()],
             topology,
@@ -93,7 +93,7 @@ impl Real {
         for server in 0..real.before.len() {
             // Retry until the probe succeeds, because it can time out on a busy machine.
             real.before[server] = loop {
-                if let Some((seen, _)) = real.look(server).await {
+                if let Some((seen, _)) = real.probe(server).await {
                     break seen.executed.count();
                 }
             };
@@ -126,7 +126,7 @@ impl Bench for Real {
         }));
     }
 
-    async fn told(&mut self) -> String {
+    async fn write_outcome(&mut self) -> String {
         if let Some(client) = self.client.take_if(|client| client.is_finished()) {
             self.ended = Some(match client.await.unwrap() {
                 Ok(()) => "confirmed".to_owned(),
@@ -137,9 +137,9 @@ impl Bench for Real {
         self.ended.clone().unwrap_or_else(|| "waiting".to_owned())
     }
 
-    async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)> {
+    async fn probe(&mut self, server: usize) -> Option<(Box<Observation>, u64)> {
         let addr = self.topology.servers[server].addr().clone();
-        let seen = self.looks.act(&addr, Action::Look, 1000).await.ok()?;
+        let seen = self.prober.act(&addr, Action::Look, 1000).await.ok()?;
         Some((seen, self.before[server]))
     }
 
@@ -148,13 +148,13 @@ impl Bench for Real {
         server.query(&server.series().words("STOP REPLICA SQL_THREAD")).await.unwrap();
     }
 
-    async fn process(&mut self, server: usize, fate: Fate) {
+    async fn process(&mut self, server: usize, event: ProcessEvent) {
         let server = &mut self.topology.servers[server];
-        match fate {
-            Fate::Crash => server.crash().unwrap(),
-            Fate::Boot => server.restart().await.unwrap(),
-            Fate::Freeze => server.freeze().unwrap(),
-            Fate::Thaw => server.thaw().unwrap(),
+        match event {
+            ProcessEvent::Crash => server.crash().unwrap(),
+            ProcessEvent::Boot => server.restart().await.unwrap(),
+            ProcessEvent::Freeze => server.freeze().unwrap(),
+            ProcessEvent::Thaw => server.thaw().unwrap(),
         }
     }
 }

@@ -26,7 +26,7 @@ pub struct Setup {
 
 /// Event that is applied to a server process.
 #[derive(Debug, Clone, Copy)]
-pub enum Fate {
+pub enum ProcessEvent {
     /// SIGKILL.
     Crash,
     /// Restart, read-only and with replication stopped.
@@ -35,27 +35,27 @@ pub enum Fate {
     Thaw,
 }
 
-pub type Ask = fn(&[ServerAddr]) -> Action;
+pub type BuildAction = fn(&[ServerAddr]) -> Action;
 
 /// One step of a script. The number is the index of a server.
 #[derive(Debug, Clone, Copy)]
 pub enum Line {
     /// Runs an action on a server and records its result.
-    Act(usize, Ask),
+    Act(usize, BuildAction),
     /// Runs an action as a second executor and records its result.
-    Other(usize, Ask),
+    Other(usize, BuildAction),
     /// Starts a client write on a server.
     Write(usize),
     /// Records the outcome of the latest client write.
-    Told,
+    WriteOutcome,
     /// Probes a server and records its state.
-    Look(usize),
+    Probe(usize),
     /// Records whether a server is writable, read-only or in offline mode.
     Access(usize),
     /// Records whether a server has a source, and how many received transactions are unapplied.
     Follows(usize),
     StopApplier(usize),
-    Process(usize, Fate),
+    Process(usize, ProcessEvent),
     Pause(u64),
 }
 
@@ -64,11 +64,11 @@ pub trait Bench {
     async fn act(&mut self, executor: usize, server: usize, action: Action) -> Result<(), ActionError>;
     async fn write(&mut self, server: usize);
     /// Returns the outcome of the latest write: `waiting`, `confirmed`, `refused` or `disconnected`.
-    async fn told(&mut self) -> String;
+    async fn write_outcome(&mut self) -> String;
     /// Returns a probe of the server, and the number of transactions that it had executed before the script started.
-    async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)>;
+    async fn probe(&mut self, server: usize) -> Option<(Box<Observation>, u64)>;
     async fn stop_applier(&mut self, server: usize);
-    async fn process(&mut self, server: usize, fate: Fate);
+    async fn process(&mut self, server: usize, event: ProcessEvent);
 }
 
 /// Runs a script and returns one result line per step. If `wanted` has the expected lines, each read waits for its
@@ -78,9 +78,9 @@ pub async fn play(bench: &mut impl Bench, script: &[Line], wanted: Option<&[Stri
     let mut seen = Vec::new();
     for (number, line) in script.iter().enumerate() {
         let answer = match line {
-            Line::Act(server, ask) => ended(&bench.act(0, *server, ask(&addresses)).await),
-            Line::Other(server, ask) => ended(&bench.act(1, *server, ask(&addresses)).await),
-            Line::Told | Line::Look(_) | Line::Access(_) | Line::Follows(_) => {
+            Line::Act(server, build) => ended(&bench.act(0, *server, build(&addresses)).await),
+            Line::Other(server, build) => ended(&bench.act(1, *server, build(&addresses)).await),
+            Line::WriteOutcome | Line::Probe(_) | Line::Access(_) | Line::Follows(_) => {
                 read(bench, *line, wanted.map(|wanted| wanted[number].as_str())).await
             }
             Line::Write(server) => {
@@ -91,8 +91,8 @@ pub async fn play(bench: &mut impl Bench, script: &[Line], wanted: Option<&[Stri
                 bench.stop_applier(*server).await;
                 String::new()
             }
-            Line::Process(server, fate) => {
-                bench.process(*server, *fate).await;
+            Line::Process(server, event) => {
+                bench.process(*server, *event).await;
                 String::new()
             }
             Line::Pause(ms) => {
@@ -101,7 +101,9 @@ pub async fn play(bench: &mut impl Bench, script: &[Line], wanted: Option<&[Stri
             }
         };
         let what = match line {
-            Line::Act(server, ask) | Line::Other(server, ask) => format!("{} on {server}", ask(&addresses).name()),
+            Line::Act(server, build) | Line::Other(server, build) => {
+                format!("{} on {server}", build(&addresses).name())
+            }
             other => format!("{other:?}"),
         };
         seen.push(if answer.is_empty() { what } else { format!("{what}: {answer}") });
@@ -118,16 +120,16 @@ async fn read(bench: &mut impl Bench, line: Line, wanted: Option<&str>) -> Strin
     let mut right_since: Option<Instant> = None;
     loop {
         let found = match line {
-            Line::Look(server) => {
-                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, before)| shown(&seen, before))
+            Line::Probe(server) => {
+                bench.probe(server).await.map_or("unreachable".to_owned(), |(seen, before)| describe(&seen, before))
             }
             Line::Access(server) => {
-                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, _)| access(&seen).to_owned())
+                bench.probe(server).await.map_or("unreachable".to_owned(), |(seen, _)| access(&seen).to_owned())
             }
             Line::Follows(server) => {
-                bench.look(server).await.map_or("unreachable".to_owned(), |(seen, _)| follows(&seen))
+                bench.probe(server).await.map_or("unreachable".to_owned(), |(seen, _)| follows(&seen))
             }
-            _ => bench.told().await,
+            _ => bench.write_outcome().await,
         };
         let right = wanted.is_none_or(|wanted| wanted.ends_with(&format!(": {found}")));
         right_since = right_since.or_else(|| right.then(Instant::now)).filter(|_| right);
@@ -150,7 +152,7 @@ fn ended(result: &Result<(), ActionError>) -> String {
 }
 
 /// Formats the parts of a probe that are compared.
-fn shown(seen: &Observation, before: u64) -> String {
+fn describe(seen: &Observation, before: u64) -> String {
     let mut words = vec![access(seen).to_owned(), format!("executed {}", seen.executed.count().saturating_sub(before))];
     for channel in &seen.channels {
         let unapplied = channel.received.subtract(&seen.executed).count();

@@ -8,30 +8,30 @@ use tokio::runtime::Builder;
 
 use super::{
     real::Real,
-    script::{Ask, Fate, Line, Line::*, Setup, play},
+    script::{BuildAction, Line, Line::*, ProcessEvent, Setup, play},
     simulated::Simulated,
 };
 
 const SEMI_SYNC: Setup = Setup { replicas: 2, acks: 1, relay_log_recovery: false };
 const ASYNC: Setup = Setup { replicas: 2, acks: 0, relay_log_recovery: false };
 
-const STOP: Ask = |_| Action::StopReceiver;
-const START: Ask = |_| Action::StartReceiver;
-const APPLY: Ask = |_| Action::StartApplier;
-const FENCE: Ask = |_| Action::Fence;
-const READ_ONLY: Ask = |_| Action::SetReadOnly;
-const UNFENCE: Ask = |_| Action::Unfence;
-const SOURCE_ON: Ask = |_| Action::SemiSyncSource { on: true, wait_count: 1 };
-const SOURCE_OFF: Ask = |_| Action::SemiSyncSource { on: false, wait_count: 0 };
-const CLAIM_4: Ask = |_| Action::Claim { epoch: Epoch(4), valid_ms: 10_000 };
-const CLAIM_5: Ask = |_| Action::Claim { epoch: Epoch(5), valid_ms: 10_000 };
-const SHORT_CLAIM: Ask = |_| Action::Claim { epoch: Epoch(4), valid_ms: 1500 };
-const EPOCH_4: Ask = |_| Action::WriteEpoch { epoch: Epoch(4), old_primary: None, wait_ms: 2000 };
-const FORGET: Ask = |_| Action::ForgetSource;
-const ACKS: Ask = |_| Action::Acknowledge { on: true };
-const NO_ACKS: Ask = |_| Action::Acknowledge { on: false };
-const EMPTY_COMMIT: Ask = |_| Action::EmptyCommit;
-const TO_SECOND: Ask = |all| Action::Repoint { source: all[2].clone(), semi_sync: None };
+const STOP: BuildAction = |_| Action::StopReceiver;
+const START: BuildAction = |_| Action::StartReceiver;
+const APPLY: BuildAction = |_| Action::StartApplier;
+const FENCE: BuildAction = |_| Action::Fence;
+const READ_ONLY: BuildAction = |_| Action::SetReadOnly;
+const UNFENCE: BuildAction = |_| Action::Unfence;
+const SOURCE_ON: BuildAction = |_| Action::SemiSyncSource { on: true, wait_count: 1 };
+const SOURCE_OFF: BuildAction = |_| Action::SemiSyncSource { on: false, wait_count: 0 };
+const CLAIM_4: BuildAction = |_| Action::Claim { epoch: Epoch(4), valid_ms: 10_000 };
+const CLAIM_5: BuildAction = |_| Action::Claim { epoch: Epoch(5), valid_ms: 10_000 };
+const SHORT_CLAIM: BuildAction = |_| Action::Claim { epoch: Epoch(4), valid_ms: 1500 };
+const EPOCH_4: BuildAction = |_| Action::WriteEpoch { epoch: Epoch(4), old_primary: None, wait_ms: 2000 };
+const FORGET: BuildAction = |_| Action::ForgetSource;
+const ACKS: BuildAction = |_| Action::Acknowledge { on: true };
+const NO_ACKS: BuildAction = |_| Action::Acknowledge { on: false };
+const EMPTY_COMMIT: BuildAction = |_| Action::EmptyCommit;
+const TO_SECOND: BuildAction = |all| Action::Repoint { source: all[2].clone(), semi_sync: None };
 
 /// Runs a script on the simulated and on the real servers, and asserts that the results are equal.
 fn same(series: Series, setup: Setup, script: &[Line]) {
@@ -55,14 +55,29 @@ fn same(series: Series, setup: Setup, script: &[Line]) {
 
 #[test]
 fn commit_waits_for_a_semi_sync_ack() {
-    let script = [Act(1, STOP), Act(2, STOP), Write(0), Told, Look(0), Act(1, START), Told, Look(0), Look(1), Look(2)];
+    let script = [
+        Act(1, STOP),
+        Act(2, STOP),
+        Write(0),
+        WriteOutcome,
+        Probe(0),
+        Act(1, START),
+        WriteOutcome,
+        Probe(0),
+        Probe(1),
+        Probe(2),
+    ];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
 /// Disabling semi-sync confirms the commits that are waiting for an ACK (M2).
 #[test]
 fn disabling_semi_sync_confirms_waiting_commits() {
-    same(Series::Mysql97, SEMI_SYNC, &[Act(1, STOP), Act(2, STOP), Write(0), Told, Act(0, SOURCE_OFF), Told, Look(0)]);
+    same(
+        Series::Mysql97,
+        SEMI_SYNC,
+        &[Act(1, STOP), Act(2, STOP), Write(0), WriteOutcome, Act(0, SOURCE_OFF), WriteOutcome, Probe(0)],
+    );
 }
 
 /// Fencing does not confirm a waiting commit, although the transaction stays on the server (M3). Replicas cannot
@@ -73,18 +88,18 @@ fn fence_confirms_no_waiting_commit() {
         Act(1, STOP),
         Act(2, STOP),
         Write(0),
-        Told,
-        Look(0),
+        WriteOutcome,
+        Probe(0),
         Act(0, FENCE),
-        Told,
-        Look(0),
+        WriteOutcome,
+        Probe(0),
         Act(1, START),
-        Look(1),
+        Probe(1),
         Write(0),
-        Told,
+        WriteOutcome,
         Act(0, READ_ONLY),
-        Look(0),
-        Look(1),
+        Probe(0),
+        Probe(1),
     ];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
@@ -92,21 +107,25 @@ fn fence_confirms_no_waiting_commit() {
 /// Setting `super_read_only` blocks while a commit waits for a semi-sync ACK (M4).
 #[test]
 fn a_commit_that_waits_keeps_a_server_from_becoming_read_only() {
-    same(Series::Mysql97, SEMI_SYNC, &[Act(1, STOP), Act(2, STOP), Write(0), Told, Look(0), Act(0, READ_ONLY), Told]);
+    same(
+        Series::Mysql97,
+        SEMI_SYNC,
+        &[Act(1, STOP), Act(2, STOP), Write(0), WriteOutcome, Probe(0), Act(0, READ_ONLY), WriteOutcome],
+    );
 }
 
 /// A frozen primary that resumes confirms no commit while no semi-sync replica is connected (M5).
 #[test]
 fn resumed_primary_confirms_no_commit_without_a_semi_sync_replica() {
     let script = [
-        Process(0, Fate::Freeze),
+        Process(0, ProcessEvent::Freeze),
         Act(1, STOP),
         Act(2, STOP),
-        Look(0),
-        Process(0, Fate::Thaw),
+        Probe(0),
+        Process(0, ProcessEvent::Thaw),
         Write(0),
-        Told,
-        Look(0),
+        WriteOutcome,
+        Probe(0),
     ];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
@@ -118,14 +137,14 @@ fn crash_recovery_commits_transactions_without_a_semi_sync_ack() {
         Act(1, STOP),
         Act(2, STOP),
         Write(0),
-        Told,
-        Look(0),
-        Process(0, Fate::Crash),
-        Told,
-        Process(0, Fate::Boot),
-        Look(0),
+        WriteOutcome,
+        Probe(0),
+        Process(0, ProcessEvent::Crash),
+        WriteOutcome,
+        Process(0, ProcessEvent::Boot),
+        Probe(0),
         Write(0),
-        Told,
+        WriteOutcome,
     ];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
@@ -135,14 +154,14 @@ fn crashes_behind(series: Series, setup: Setup) {
     let script = [
         StopApplier(1),
         Write(0),
-        Told,
-        Look(1),
-        Process(1, Fate::Crash),
-        Look(1),
-        Process(1, Fate::Boot),
-        Look(1),
+        WriteOutcome,
+        Probe(1),
+        Process(1, ProcessEvent::Crash),
+        Probe(1),
+        Process(1, ProcessEvent::Boot),
+        Probe(1),
         Act(1, APPLY),
-        Look(1),
+        Probe(1),
     ];
     same(series, setup, &script);
 }
@@ -177,7 +196,7 @@ fn a_relay_log_of_mysql_80_survives_a_crash() {
 fn server_stays_read_only_after_the_promotion_deadline() {
     let late = [Act(1, STOP), Act(1, SHORT_CLAIM), Act(1, EPOCH_4), Pause(2000), Act(1, UNFENCE), Access(1)];
     same(Series::Mysql97, ASYNC, &late);
-    let in_time = [Act(1, STOP), Act(1, CLAIM_4), Act(1, EPOCH_4), Act(1, UNFENCE), Access(1), Write(1), Told];
+    let in_time = [Act(1, STOP), Act(1, CLAIM_4), Act(1, EPOCH_4), Act(1, UNFENCE), Access(1), Write(1), WriteOutcome];
     same(Series::Mysql97, ASYNC, &in_time);
 }
 
@@ -191,7 +210,11 @@ fn higher_epoch_takes_over_the_promotion_lock() {
 /// Enabling the semi-sync source side on a replica stalls its applier (M10).
 #[test]
 fn semi_sync_source_enabled_on_a_replica_stalls_its_applier() {
-    same(Series::Mysql97, SEMI_SYNC, &[Act(1, SOURCE_ON), Write(0), Told, Look(1), Act(1, SOURCE_OFF), Look(1)]);
+    same(
+        Series::Mysql97,
+        SEMI_SYNC,
+        &[Act(1, SOURCE_ON), Write(0), WriteOutcome, Probe(1), Act(1, SOURCE_OFF), Probe(1)],
+    );
 }
 
 /// A replica with a stopped applier and unapplied transactions cannot be repointed. It can once the applier runs.
@@ -199,16 +222,16 @@ fn moves(series: Series) {
     let script = [
         StopApplier(1),
         Write(0),
-        Told,
-        Look(1),
+        WriteOutcome,
+        Probe(1),
         Act(1, TO_SECOND),
-        Look(1),
+        Probe(1),
         Act(1, APPLY),
-        Look(1),
+        Probe(1),
         Act(1, TO_SECOND),
-        Look(1),
+        Probe(1),
         Write(0),
-        Look(1),
+        Probe(1),
     ];
     same(series, ASYNC, &script);
 }
@@ -226,16 +249,16 @@ fn replica_of_mysql_56_is_repointed_once_its_relay_log_is_applied() {
 /// A receiver that cannot connect can be stopped like any other, and tries to connect again when it is started.
 fn connects(series: Series) {
     let script = [
-        Process(0, Fate::Crash),
-        Look(1),
+        Process(0, ProcessEvent::Crash),
+        Probe(1),
         Act(1, STOP),
-        Look(1),
+        Probe(1),
         Act(1, START),
-        Look(1),
-        Process(0, Fate::Boot),
-        Look(1),
+        Probe(1),
+        Process(0, ProcessEvent::Boot),
+        Probe(1),
         Write(0),
-        Told,
+        WriteOutcome,
     ];
     same(series, ASYNC, &script);
 }
@@ -261,8 +284,8 @@ fn forgets(series: Series) {
     let behind = [
         StopApplier(1),
         Write(0),
-        Told,
-        Look(1),
+        WriteOutcome,
+        Probe(1),
         Act(1, STOP),
         Act(1, FORGET),
         Act(1, CLAIM_4),
@@ -294,14 +317,14 @@ fn semi_sync_ack_of_the_next_commit_releases_earlier_commits() {
         Act(1, NO_ACKS),
         Act(2, NO_ACKS),
         Write(0),
-        Told,
-        Look(1),
+        WriteOutcome,
+        Probe(1),
         Act(1, ACKS),
-        Told,
+        WriteOutcome,
         Act(0, EMPTY_COMMIT),
-        Told,
-        Look(0),
-        Look(1),
+        WriteOutcome,
+        Probe(0),
+        Probe(1),
     ];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
@@ -312,20 +335,20 @@ fn commit_waits_for_two_semi_sync_replicas() {
     let both = Setup { acks: 2, ..SEMI_SYNC };
     let script = [
         Write(0),
-        Told,
+        WriteOutcome,
         Act(1, STOP),
         Write(0),
-        Told,
+        WriteOutcome,
         Act(1, START),
-        Told,
+        WriteOutcome,
         Act(2, NO_ACKS),
         Write(0),
-        Told,
-        Look(2),
+        WriteOutcome,
+        Probe(2),
         Act(2, ACKS),
         Write(0),
-        Told,
-        Look(0),
+        WriteOutcome,
+        Probe(0),
     ];
     same(Series::Mysql97, both, &script);
 }

@@ -14,7 +14,7 @@ use baton::{
 use tokio::sync::Notify;
 
 use super::{
-    script::{Bench, Fate, Setup},
+    script::{Bench, ProcessEvent, Setup},
     world::{
         api::Api,
         faults::Faults,
@@ -95,7 +95,7 @@ impl Bench for Simulated {
         });
     }
 
-    async fn told(&mut self) -> String {
+    async fn write_outcome(&mut self) -> String {
         let Some((server, set)) = &self.client else { return "refused".to_owned() };
         let word = self.sim.with(|state| {
             let waits = state.fleet.servers[*server].waiting.iter().any(|commit| commit.client && commit.set == *set);
@@ -108,7 +108,7 @@ impl Bench for Simulated {
         word.to_owned()
     }
 
-    async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)> {
+    async fn probe(&mut self, server: usize) -> Option<(Box<Observation>, u64)> {
         self.sim.with(|state| state.fleet.servers[server].runs().then(|| (Box::new(state.fleet.look(server)), 0)))
     }
 
@@ -116,12 +116,12 @@ impl Bench for Simulated {
         self.sim.with(|state| state.fleet.servers[server].channel.as_mut().unwrap().applier = false);
     }
 
-    async fn process(&mut self, server: usize, fate: Fate) {
-        self.sim.with(|state| match fate {
-            Fate::Crash => state.fleet.kill(server),
-            Fate::Boot => state.fleet.boot(server, false),
-            Fate::Freeze => state.fleet.freeze(server, true),
-            Fate::Thaw => state.fleet.freeze(server, false),
+    async fn process(&mut self, server: usize, event: ProcessEvent) {
+        self.sim.with(|state| match event {
+            ProcessEvent::Crash => state.fleet.kill(server),
+            ProcessEvent::Boot => state.fleet.boot(server, false),
+            ProcessEvent::Freeze => state.fleet.freeze(server, true),
+            ProcessEvent::Thaw => state.fleet.freeze(server, false),
         });
     }
 }

@@ -105,7 +105,7 @@ impl Journal for World {
 }
 
 /// A running cluster task.
-pub(crate) struct Whole {
+pub(crate) struct ClusterTask {
     pub(crate) world: Arc<World>,
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
     _desired: watch::Sender<Desired>,
@@ -114,7 +114,7 @@ pub(crate) struct Whole {
     _tasks: JoinSet<()>,
 }
 
-impl Whole {
+impl ClusterTask {
     /// Starts a task for the servers in `policy`, with `primary` as the recorded primary.
     pub(crate) fn start(policy: Policy, primary: &ServerAddr, epoch: u64) -> Self {
         let (options_sender, options) = watch::channel(Arc::new(options()));

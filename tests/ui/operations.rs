@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use regex::Regex;
 use serde_json::json;
 
-use super::{World, key, pages, post, read, send, words};
+use super::{World, key, pages, post, read, send, visible_text};
 
 /// Returns the actions in a server's menu.
 fn menu(page: &str, server: &str) -> Vec<String> {
@@ -19,7 +19,7 @@ async fn server_menu_offers_only_applicable_operations() {
     world.change("crm", |made| {
         let seen = &mut made.seen.server("crm-db-4").observation;
         seen.executed = seen.executed.union(&transactions(4, 3));
-        made.look(1);
+        made.probe(1);
     });
     let pages = pages(&world);
     let replica = ["switchover", "move", "failover", "maintain"];
@@ -44,14 +44,14 @@ async fn operation_plan_applies_the_operators_checks() {
         let made = clusters.get_mut(&key("crm")).unwrap();
         let seen = &mut made.seen.server("crm-db-4").observation;
         seen.executed = seen.executed.union(&transactions(4, 3));
-        made.look(2);
+        made.probe(2);
         // Errant transactions are detected only after the primary has been probed later than the replica.
         made.seen.advance(10);
         made.seen.look_at("crm-db-1");
-        made.tell(Timestamp::now());
+        made.update_status(Timestamp::now());
     }
     let pages = pages(&world);
-    for (cluster, act, number, told, possible) in [
+    for (cluster, act, number, expected, possible) in [
         ("shop", "StopReplica", 4, "beginning with StopReplication on shop-db-4:3306", true),
         ("shop", "Detach", 4, "beginning with ForgetSource on shop-db-4:3306", true),
         ("shop", "Relocate", 4, "the server is already in the requested state", true),
@@ -66,7 +66,7 @@ async fn operation_plan_applies_the_operators_checks() {
     ] {
         let asked = json!({ "act": act, "server": format!("{cluster}-db-{number}:3306") });
         let (_, plan) = post(&pages, &format!("{cluster}/plan"), asked.clone()).await;
-        assert!(plan.contains(told) && plan.contains(&format!("value=\"{act}\"")), "{asked}: {plan}");
+        assert!(plan.contains(expected) && plan.contains(&format!("value=\"{act}\"")), "{asked}: {plan}");
         assert_eq!(!plan.contains(" disabled>"), possible, "{asked}: {plan}");
         assert_eq!(world.asked(), "", "{asked}");
         if possible {
@@ -88,11 +88,11 @@ async fn operator_page_pauses_and_resumes_all_clusters() {
         ("pause", "Pause all clusters", "false", "all clusters are paused Resume all clusters…"),
         ("resume", "Resume all clusters", "true", "Pause all clusters…"),
     ] {
-        let (_, told) = send(&pages, "/web/operator/plan", json!({ "act": act })).await;
-        assert!(told.contains(plan) && !told.contains("name=\"reason\"") && world.asked().is_empty(), "{told}");
+        let (_, dialog) = send(&pages, "/web/operator/plan", json!({ "act": act })).await;
+        assert!(dialog.contains(plan) && !dialog.contains("name=\"reason\"") && world.asked().is_empty(), "{dialog}");
         let (_, done) = send(&pages, "/web/operator/do", json!({ "act": act })).await;
         assert!(done.contains("✓ Done") && world.asked() == acts, "{done}");
-        let page = words(&read(&pages, "/web/operator").await);
+        let page = visible_text(&read(&pages, "/web/operator").await);
         assert!(page.contains(after), "{page}");
     }
     let (_, refused) = send(&pages, "/web/operator/do", json!({ "act": "failover" })).await;

@@ -65,10 +65,10 @@ async fn higher_epoch_takes_over_the_promotion_lock(series: Series) {
     let stale = old.try_act(addr, claim(4)).await;
     assert!(matches!(stale, Err(ActionError::Precondition { .. })), "{series:?}: {stale:?}");
     // An executor that resumes the same recovery finds its epoch row already written, and succeeds.
-    let heir = Acts::new(options());
-    heir.act(addr, claim(5)).await;
-    heir.act(addr, epoch(5, 2000)).await;
-    assert!(heir.act(addr, Action::Unfence).await.settings.writable(), "{series:?}");
+    let successor = Acts::new(options());
+    successor.act(addr, claim(5)).await;
+    successor.act(addr, epoch(5, 2000)).await;
+    assert!(successor.act(addr, Action::Unfence).await.settings.writable(), "{series:?}");
     let rows = topology.servers[1].value("SELECT COUNT(*) FROM baton.epoch").await.unwrap();
     assert_eq!(rows, "1", "{series:?}");
 }
@@ -173,14 +173,14 @@ async fn fence_without_offline_mode_confirms_no_commit() {
     .await
     .unwrap();
     acts.act(&addrs[1], Action::StopReceiver).await;
-    let told = Arc::new(AtomicU32::new(0));
+    let confirmed = Arc::new(AtomicU32::new(0));
     let clients = (0..16).map(|first| {
-        let (addr, told) = (addrs[0].clone(), Arc::clone(&told));
+        let (addr, confirmed) = (addrs[0].clone(), Arc::clone(&confirmed));
         tokio::spawn(async move {
             for id in (first..).step_by(16) {
                 let Ok(mut client) = Conn::new(servers::options(&addr, Account::App)).await else { continue };
                 let written = client.query_drop(format!("INSERT INTO app.t VALUES ({id})")).await;
-                told.fetch_add(u32::from(written.is_ok()), Ordering::SeqCst);
+                confirmed.fetch_add(u32::from(written.is_ok()), Ordering::SeqCst);
             }
         })
     });
@@ -194,7 +194,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
     assert!(!fenced.settings.writable());
     sleep(SECOND / 2).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    assert_eq!(told.load(Ordering::SeqCst), 0, "fencing must not confirm any commit to a client");
+    assert_eq!(confirmed.load(Ordering::SeqCst), 0, "fencing must not confirm any commit to a client");
 }
 
 /// Setting `super_read_only` takes two locks. A server that got only the first is already `read_only`, so the failure
