@@ -155,7 +155,7 @@ async fn errant_transactions_are_exported_to_object_storage() {
     // Storage misconfigurations are reported before the Job connects to MySQL.
     for (name, value, words) in [
         ("BATON_S3_SECRET_ACCESS_KEY", "wrong", "SignatureDoesNotMatch: "),
-        ("BATON_S3_ACCESS_KEY_ID", "nobody", "XAdminUserNotFound: "),
+        ("BATON_S3_ACCESS_KEY_ID", "unknown", "XAdminUserNotFound: "),
         ("BATON_S3_BUCKET", "missing", "NoSuchBucket: "),
     ] {
         let error = job.with(name, value).run().await.unwrap_err();

@@ -63,7 +63,7 @@ async fn endpoints_without_mysql_are_classified() {
 
 async fn rejected_login_is_classified_as_credentials_failure(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
-    let wrong = Reach { operator: account("nobody"), ..options() };
+    let wrong = Reach { operator: account("unknown"), ..options() };
     assert_eq!(kind(wrong, topology.servers[0].addr()).await, FailureKind::Credentials, "{series:?}");
 }
 
@@ -74,7 +74,7 @@ on_series! {
 #[tokio::test]
 async fn previous_credentials_are_tried_after_a_rejected_login() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
-    let changed = Reach { operator: account("nobody"), operator_before: Some(account("baton")), ..options() };
+    let changed = Reach { operator: account("unknown"), operator_before: Some(account("baton")), ..options() };
     Acts::new(changed).act(topology.servers[0].addr(), Action::Look).await;
 }
 

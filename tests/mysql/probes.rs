@@ -250,7 +250,7 @@ async fn server_side_sleep_delays_neither_crash_detection_nor_urgent_probes() {
 #[tokio::test]
 async fn a_changed_secret_is_used_at_once() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
-    let wrong = Reach { operator: account("nobody"), ..options() };
+    let wrong = Reach { operator: account("unknown"), ..options() };
     let mut watched = Watched::start(topology.servers[0].addr(), wrong.clone(), pace(100));
     assert_eq!(watched.next().await.unwrap_err().kind, FailureKind::Credentials);
     watched.reach.send_replace(Arc::new(options()));

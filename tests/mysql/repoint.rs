@@ -343,7 +343,7 @@ async fn passwords_with_special_characters_are_quoted_and_never_printed(series: 
     assert!(!format!("{reach:?}").contains("$(id)"), "Debug output must not contain the password");
     Acts::new(reach).act(&addrs[1], repoint(&addrs[0])).await;
     topology.replicating(&topology.servers[1]).await.unwrap();
-    let wrong = Acts::new(Reach { operator: Account { user: "nobody".to_owned(), ..odd }, ..options() });
+    let wrong = Acts::new(Reach { operator: Account { user: "unknown".to_owned(), ..odd }, ..options() });
     let error = wrong.try_act(&addrs[1], Action::Look).await.unwrap_err();
     assert!(!format!("{error} {error:?}").contains("$(id)"), "{error}");
     Acts::new(Reach { operator: account("baton"), ..options() }).act(&addrs[1], Action::Look).await;
