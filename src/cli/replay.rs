@@ -42,8 +42,9 @@ const SAME: char = ' ';
 /// Returns a simple diff: the removed lines marked with `-`, followed by all lines of `now`, with the new ones marked
 /// with `+`.
 fn diff(before: &[String], now: &[String]) -> Vec<String> {
-    let removed = before.iter().filter(|line| !now.contains(line)).map(|line| format!("- {line}"));
-    let mark = |line: &String| if before.contains(line) { SAME } else { '+' };
+    let has = |lines: &[String], line: &str| lines.iter().any(|other| Recording::same_line(other, line));
+    let removed = before.iter().filter(|line| !has(now, line)).map(|line| format!("- {line}"));
+    let mark = |line: &String| if has(before, line) { SAME } else { '+' };
     removed.chain(now.iter().map(|line| format!("{} {line}", mark(line)))).collect()
 }
 

@@ -145,6 +145,7 @@ mod tests {
                 reason: "NoCandidate",
                 message: String::new(),
                 would_promote: None,
+                lost: None,
                 candidates: Vec::new(),
             },
             writable: yes(),

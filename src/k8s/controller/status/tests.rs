@@ -60,6 +60,7 @@ pub(crate) fn view() -> ClusterView {
             reason: "Ready",
             message: "db-2:3306 would be promoted".to_owned(),
             would_promote: Some(addr("db-2:3306")),
+            lost: None,
             candidates: Vec::new(),
         },
         writable: yes("Writable", "db-1:3306 accepts writes"),
