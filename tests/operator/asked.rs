@@ -135,18 +135,18 @@ async fn candidates_downtimes_and_global_pause_take_effect_immediately() {
 
     get(&scene, "disable-global-recoveries");
     let paused = scene.condition("shop", "Paused", "True", "AllPaused").await;
-    assert!(paused["message"].as_str().unwrap().contains(" by somebody: "), "{paused}");
+    assert!(paused["message"].as_str().unwrap().contains(" by anonymous: "), "{paused}");
     assert_eq!(get(&scene, "check-global-recoveries")["Details"], "disabled");
     get(&scene, "enable-global-recoveries");
     scene.until("enabled", async || get(&scene, "check-global-recoveries")["Details"] == "enabled").await;
 
     let told = get(&scene, "audit");
     for (what, said) in [
-        ("register-candidate", "MustNot; asked for by somebody at 127.0.0.1"),
+        ("register-candidate", "MustNot; requested by anonymous at 127.0.0.1"),
         ("begin-downtime", "owner: ada, reason: new disk, until "),
-        ("end-downtime", "asked for by somebody at 127.0.0.1"),
-        ("disable-global-recoveries", "all clusters; asked for by somebody at 127.0.0.1"),
-        ("enable-global-recoveries", "all clusters; asked for by somebody at 127.0.0.1"),
+        ("end-downtime", "requested by anonymous at 127.0.0.1"),
+        ("disable-global-recoveries", "all clusters; requested by anonymous at 127.0.0.1"),
+        ("enable-global-recoveries", "all clusters; requested by anonymous at 127.0.0.1"),
     ] {
         let entries = told.as_array().unwrap().iter();
         let found =

@@ -60,9 +60,9 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     for (name, kind, status, reason, words) in [
         ("no-secret", "Stalled", "True", "SecretMissing", "nothing"),
         ("half-secret", "Stalled", "True", "SecretIncomplete", "password"),
-        ("nobody", "Ready", "False", "ConnectionRefused", "hint: is MySQL running"),
+        ("nobody", "Ready", "False", "ConnectionRefused", "hint: check that MySQL is running"),
         ("unknown-name", "Ready", "False", "UnknownHost", "no-such-host.invalid"),
-        ("http", "Ready", "False", "NotMysql", "hint: something else answers"),
+        ("http", "Ready", "False", "NotMysql", "hint: check the port, because"),
         ("mute", "Ready", "False", "NoAnswer", "hint:"),
         ("same-server", "Stalled", "True", "DuplicateServer", "/good"),
         ("same-name", "Stalled", "True", "DuplicateClusterName", "/good"),

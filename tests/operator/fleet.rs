@@ -90,7 +90,7 @@ async fn clusters_follow_their_inventory() {
     // An empty inventory, or one with an invalid row, must not delete any cluster.
     list(&inventory, &[]).await;
     let status = is(&scene, "False", "Incomplete").await;
-    assert_eq!(status["problems"], json!(["the inventory lists no cluster: none is removed"]));
+    assert_eq!(status["problems"], json!(["the inventory lists no cluster, so no MysqlCluster is pruned"]));
     list(&inventory, &[&all[..], &[("", "192.0.2.3", 3306)]].concat()).await;
     let mistaken =
         async || is(&scene, "False", "Incomplete").await["problems"][0] == "row 5 (? 192.0.2.3): the name is empty";
@@ -102,7 +102,7 @@ async fn clusters_follow_their_inventory() {
     scene.until("hr is removed", async || there().await == 2).await;
     let status = is(&scene, "True", "InStep").await;
     println!("{status:#}");
-    assert!(scene.log().contains("hr is removed: its cluster is not listed"));
+    assert!(scene.logged("deleting a MysqlCluster that the inventory no longer lists", "name").contains(&json!("hr")));
 }
 
 /// Starts an HTTP server that returns the current contents of `says` to clients with the right token. Returns its URL.
@@ -145,7 +145,10 @@ async fn fleet_reads_an_http_inventory() {
     let status = is(&scene, "False", "Incomplete").await;
     let text = |list: &str, index: usize| status[list][index].as_str().unwrap_or_default();
     assert!(text("problems", 0).ends_with("1 of 2 rows were returned"), "{status}");
-    assert!(text("problems", 1).ends_with("none is removed"), "{status}");
+    assert!(
+        text("problems", 1).ends_with("pruning is suspended until the fleet's other problems are fixed"),
+        "{status}"
+    );
     assert!(text("warnings", 0).starts_with("ignored columns: rack"), "{status}");
     assert_eq!(scene.cluster("shop").await.data["spec"]["servers"][0]["host"], "192.0.2.1");
 
@@ -181,6 +184,6 @@ async fn fleet_creates_clusters_from_seeds_and_keeps_them_if_inventory_times_out
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     apply(json!({ "http": { "url": format!("http://{}/servers", silent.local_addr().unwrap()) } })).await;
     let told = is(&scene, "False", "SourceFailed").await["conditions"][0]["message"].clone();
-    assert!(told.as_str().unwrap().starts_with("the inventory cannot be read: no answer in time"), "{told}");
+    assert!(told.as_str().unwrap().starts_with("failed to read the inventory: the request timed out"), "{told}");
     assert_eq!(scene.kubernetes.list("MysqlCluster").await.unwrap().len(), 2, "none is removed");
 }

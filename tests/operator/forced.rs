@@ -21,8 +21,8 @@ async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
 
     for (name, cluster, candidate, why) in [
         ("no-cluster", "nothing", None, "there is no MysqlCluster nothing"),
-        ("no-server", "shop", Some("db-9:3306"), "it is no replica of the primary"),
-        ("no-replica", "shop", Some(first.as_str()), "it is no replica of the primary"),
+        ("no-server", "shop", Some("db-9:3306"), "the server is not a direct replica of the primary"),
+        ("no-replica", "shop", Some(first.as_str()), "the server is not a direct replica of the primary"),
     ] {
         scene.kubernetes.apply("MysqlFailover", request(name, cluster, candidate)).await.unwrap();
         let status = scene.record(name, "Refused", |status| status["phase"] == "Refused").await;

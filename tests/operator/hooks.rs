@@ -174,7 +174,7 @@ async fn hook_can_veto_a_failover_and_a_switchover() {
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     let record = scene.record("drill", "ended", ended).await;
     let message = record["message"].as_str().unwrap();
-    assert!(message.starts_with("hook calendar refuses it: frozen until monday"), "{record:#}");
+    assert!(message.starts_with("vetoed by hook calendar: frozen until monday"), "{record:#}");
     assert_eq!(record["steps"], Value::Null, "nothing was touched: {record:#}");
 
     let status = scene.switch_over("tonight").await;
@@ -182,7 +182,7 @@ async fn hook_can_veto_a_failover_and_a_switchover() {
     let checks = status["checks"].as_array().unwrap();
     let failed: Vec<_> = checks.iter().filter(|check| check["passed"] == false).collect();
     assert_eq!(failed.len(), 1, "{status:#}");
-    assert!(failed[0]["detail"].as_str().unwrap().contains("hook board refuses it: frozen until monday"), "{status:#}");
+    assert!(failed[0]["detail"].as_str().unwrap().contains("vetoed by hook board: frozen until monday"), "{status:#}");
     assert_eq!(topology.servers[0].value("SELECT @@global.read_only").await.unwrap(), "0");
 
     let mut anyway = request("anyway", "shop", None);
@@ -225,7 +225,7 @@ async fn hung_hook_is_terminated_at_its_timeout() {
     println!("refused after {} ms: {}", took.as_millis(), record["message"]);
     // The hook would sleep for a minute. Its timeout is 3 s, but a busy machine needs a margin.
     assert!(took < Duration::from_secs(15), "{took:?}");
-    assert!(record["message"].as_str().unwrap().starts_with("hook slow refuses it: "), "{record:#}");
+    assert!(record["message"].as_str().unwrap().starts_with("vetoed by hook slow: "), "{record:#}");
 }
 
 #[tokio::test]
@@ -262,7 +262,10 @@ async fn user_input_cannot_inject_into_http_sql_or_shell_hooks() {
     let outcomes: Vec<_> = ran(&record).into_iter().map(|(name, _, outcome)| format!("{name} {outcome}")).collect();
     assert_eq!(outcomes, ["who Succeeded", "why Failed", "row Succeeded", "script Succeeded"], "{record:#}");
     let message = record["hooks"][1]["message"].as_str().unwrap();
-    assert!(message.contains("the value of header X-Why cannot be sent"), "it would be another header: {message}");
+    assert!(
+        message.contains("the value of HTTP header X-Why contains an invalid character"),
+        "it would be another header: {message}"
+    );
     let heard = heard.lock().unwrap().clone();
     let [(headers, told)] = &heard[..] else { panic!("{heard:?}") };
     assert_eq!((headers["x-who"].to_str().unwrap(), told["BATON_REASON"].as_str()), (who, Some(&*why)));

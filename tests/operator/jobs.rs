@@ -110,7 +110,14 @@ async fn job_executes_a_failover_under_load() {
     assert_eq!((text(&record, "/job/name"), text(&record, "/job/message")), (job.as_str(), ""));
     assert_eq!(record["claim"]["durationSeconds"], 6);
     println!("{}", jobs.log(&job));
-    for line in ["goes on with the failover of", "begins: DeadPrimary", "promoting", "is writable", "is complete"] {
+    for line in [
+        "acquired the executor lease; continuing the failover",
+        "failover started",
+        "DeadPrimary",
+        "failover is promoting the new primary",
+        "failover made the new primary writable",
+        "failover succeeded",
+    ] {
         assert!(jobs.log(&job).contains(line), "{line}: {}", jobs.log(&job));
     }
     assert_eq!(jobs.all().await.unwrap().len(), 1);
@@ -136,7 +143,7 @@ async fn operator_resumes_failover_of_a_crashed_job() {
         let (record, _servers) = lost.ended_well(&scene).await;
         assert_eq!(exit_code(&mut jobs, &job).await, None, "{point}: {}", jobs.log(&job));
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
-        let message = format!("Job {job} did not renew its claim within 6000 ms");
+        let message = format!("Job {job} did not renew its executor lease within 6000 ms");
         assert_eq!(text(&record, "/job/message"), message, "{point}");
         assert_eq!(record["claim"], Value::Null);
     }
@@ -158,7 +165,7 @@ async fn frozen_job_changes_nothing_when_it_resumes() {
         };
         let record = lost.succeeds(&scene).await;
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
-        assert!(text(&record, "/job/message").contains("did not renew its claim"), "{point}");
+        assert!(text(&record, "/job/message").contains("did not renew its executor lease"), "{point}");
         assert!(jobs.process(&job).unwrap().is_running(), "{point}: it is frozen");
         jobs.signal(&job, Signal::Continue).unwrap();
         assert_eq!(exit_code(&mut jobs, &job).await, Some(3), "{point}: {}", jobs.log(&job));
@@ -173,7 +180,7 @@ async fn operator_executes_failover_if_job_never_starts() {
     let scene = Scene::with("job-missing", WITH_JOBS).await;
     let lost = Lost::primary_of(&scene, "shop", "Job").await;
     let (record, _servers) = lost.ended_well(&scene).await;
-    assert!(text(&record, "/job/message").ends_with("did not begin within 10000 ms"), "{record:#}");
+    assert!(text(&record, "/job/message").ends_with("did not start the recovery within 10000 ms"), "{record:#}");
     assert!(text(&record, "/executor").starts_with("operator-0"));
     let told = async || {
         let events = scene.kubernetes.list("Event").await.unwrap();
@@ -184,7 +191,10 @@ async fn operator_executes_failover_if_job_never_starts() {
     let mut jobs = scene.jobs();
     let job = next(&mut jobs, &scene).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0));
-    assert!(jobs.log(&job).contains("nothing to do: it has ended: Succeeded"), "{}", jobs.log(&job));
+    for text in ["this Job has no failover to execute", "MysqlFailover shop-1 has already finished in phase Succeeded"]
+    {
+        assert!(jobs.log(&job).contains(text), "{text}: {}", jobs.log(&job));
+    }
 }
 
 #[tokio::test]
@@ -199,7 +209,7 @@ async fn job_completes_a_failover_that_the_operator_started() {
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0), "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
     assert_eq!(done(&record, "Unfence"), 1, "{record:#}");
-    assert!(scene.log().contains("shop-1 is left to Job"));
+    assert!(scene.logged("delegated the recovery to a Job", "recovery").contains(&json!("shop-1")));
 
     // Repeat with a Job that is killed, so that the operator must take the failover back.
     let mut jobs = scene.jobs().with(&[&scene.strike("KILL before:ForgetSource")]);
@@ -209,6 +219,6 @@ async fn job_completes_a_failover_that_the_operator_started() {
     let (record, _servers) = lost.ended_well(&scene).await;
     assert_eq!(exit_code(&mut jobs, &job).await, None, "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with("operator-0"), "{record:#}");
-    assert!(text(&record, "/job/message").contains("did not renew its claim"));
+    assert!(text(&record, "/job/message").contains("did not renew its executor lease"));
     assert_eq!(done(&record, "Unfence"), 1, "{record:#}");
 }

@@ -138,7 +138,7 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     }
     let (error, peak) = run_hook(&format!("{web}/hook")).await;
     println!("peak resident memory of the hook: {peak} MiB");
-    assert!(error.contains("answered with 502") && peak < LIMIT_MIB, "{peak} MiB: {error}");
+    assert!(error.contains("responded with HTTP 502") && peak < LIMIT_MIB, "{peak} MiB: {error}");
     let _idle: Vec<_> =
         stream::iter(0..256).then(|_| TcpStream::connect(&scene.api)).map(Result::unwrap).collect().await;
     let asked = Instant::now();

@@ -36,7 +36,7 @@ async fn only_the_older_of_two_objects_that_discover_one_topology_fails_over() {
     scene.operator.signal(Signal::Terminate).unwrap();
     assert_eq!(scene.operator.ended(PATIENCE).await, Some(0));
     scene.restart();
-    scene.until("probed after the restart", async || scene.log().contains("/first owns")).await;
+    scene.until("probed after the restart", async || scene.log().contains("/first, so Baton takes no action")).await;
     topology.servers[0].crash().unwrap();
     scene.record("first-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     assert!(writable(&topology.servers[1]).await && !writable(&topology.servers[2]).await);

@@ -22,7 +22,7 @@ const primary = (server) => page.locator("#head dt:text-is('Primary') + dd", { h
 
 /** Chooses from the menu of a server. */
 async function choose(server, name) {
-  await page.getByLabel(`what to do with ${server}`).click();
+  await page.getByLabel(`Actions for ${server}`).click();
   await row(server).getByRole("button", { name }).click();
 }
 
@@ -34,7 +34,7 @@ async function agree(deed, name, shown) {
   assert(await button.isEnabled(), plan);
   await page.screenshot({ path: `${pictures}/${deed}-plan.png` });
   await button.click();
-  await dialog.getByRole("heading", { name: /done$/i }).waitFor();
+  await dialog.getByRole("heading", { name: /(Done|Not completed)$/ }).waitFor();
   const done = Date.now();
   assert.match(await dialog.innerText(), /✓ Done/);
   await shown.waitFor();
@@ -48,20 +48,20 @@ const deeds = {
   async switchover(to) {
     await press("Switch over…");
     await page.getByLabel("New primary").selectOption(to);
-    await dialog.getByText(`could hand over to ${to}`).waitFor();
-    await page.getByLabel("Why").fill("new disk");
+    await dialog.getByText("Baton can switch over from").filter({ hasText: ` to ${to} now` }).waitFor();
+    await page.getByLabel("Reason").fill("new disk");
     return agree("switchover", "Switch over", primary(to));
   },
   async move(server, source) {
     // The old primary has to follow the new one first.
     await row(source).locator(".unseen", { hasText: "replicates from" }).waitFor({ state: "attached" });
     await row(server).locator("th").dragTo(row(source).locator("th"));
-    return agree("move", "Move it", row(server).getByText(`replicates from ${source}`));
+    return agree("move", "Change source", row(server).getByText(`replicates from ${source}`));
   },
   async maintain(server) {
-    await choose(server, "Maintenance…");
-    await page.getByLabel("Why").fill("new disk");
-    return agree("maintain", "Begin maintenance", row(server).getByText("under maintenance"));
+    await choose(server, "Start maintenance…");
+    await page.getByLabel("Reason").fill("new disk");
+    return agree("maintain", "Start maintenance", row(server).getByText("under maintenance"));
   },
   async serve(server) {
     await choose(server, "End maintenance…");
@@ -85,8 +85,8 @@ const deeds = {
     return agree("resume", "Resume", page.locator("#pause", { hasText: "Pause…" }));
   },
   async failover(to) {
-    await choose(to, "Force a failover to it…");
-    await page.getByLabel("Why").fill("a drill");
+    await choose(to, "Force a failover to this server…");
+    await page.getByLabel("Reason").fill("a drill");
     return agree("failover", "Force the failover", primary(to));
   },
   async acknowledge() {

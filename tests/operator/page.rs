@@ -81,7 +81,7 @@ async fn web_page_actions_take_effect_on_the_servers() {
     let port = topology.servers[0].addr().port().to_string();
     assert_eq!(topology.servers[2].value(source).await.unwrap(), port, "{}", scene.log_tail());
     let history = curl(&["-s", &format!("http://{}/web/history", scene.api)]).expect("a page");
-    assert!(history.contains(&format!("Relocate of {third} below {first}")), "{history}");
+    assert!(history.contains(&format!("Relocate on {third} to source {first}")), "{history}");
 
     let spec = async || scene.cluster("shop").await.data["spec"].clone();
     ada.does(&scene, &format!("maintain {third}")).await;

@@ -58,7 +58,7 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     assert_eq!(phases, ["Succeeded", "Refused", "Refused"], "{done:#}\n{refused:#}\n{nowhere:#}");
     // The reason depends on whether the first switchover was still running or had already finished.
     let why = refused["message"].as_str().unwrap();
-    assert!(why.contains("is under way") || why.contains("is not the primary any more"), "{why}");
+    assert!(why.contains("in progress") || why.contains("is no longer the primary"), "{why}");
     let why = nowhere["message"].as_str().unwrap();
     assert!(why.starts_with("there is no MysqlCluster nothing"), "{why}");
     assert_eq!(nowhere["checks"][0]["name"], "ClusterServed", "{nowhere:#}");
@@ -78,7 +78,11 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     // If the dry run had started a switchover, this request would be refused for that reason instead of its deadline.
     let late = json!({ "clusterName": "shop", "deadline": time(-60).to_string() });
     let late = scene.ask("MysqlSwitchover", "late", late).await;
-    assert_eq!((&late["phase"], &late["message"]), (&json!("Refused"), &json!("spec.deadline has passed")), "{late:#}");
+    assert_eq!(
+        (&late["phase"], &late["message"]),
+        (&json!("Refused"), &json!("spec.deadline passed before the switchover could start")),
+        "{late:#}"
+    );
     assert_eq!(executed(&topology).await, before, "nothing was touched");
     assert_eq!(scene.kubernetes.list("MysqlFailover").await.unwrap().len(), 1, "there is one record, of the first");
 

@@ -281,7 +281,7 @@ impl Stage {
         let job = format!("status: 2\nmode: DeadPrimary\nreason:\nrequested_by:\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {second}\nnew_primary:\nlog: mysqlfailover/shop-");
         let shown = self.shown("A vetoed failover", 6, &job).await;
-        assert!(shown.contains("\ndetails: hook may-it-change refuses it: "), "{shown}");
+        assert!(shown.contains("\ndetails: vetoed by hook may-it-change: "), "{shown}");
         self.platform.at_work(false).await;
         shown
     }
@@ -328,7 +328,6 @@ async fn example_platform_handles_switchovers_vetoes_and_failovers() {
     shown.push(stage.a_failover(clients).await);
     // Print the output that the platform's README shows.
     println!("{}", shown.join("\n"));
-    let log = stage.scene.log();
-    let begun = log.lines().filter_map(|line| line.split_once(" begins, ")?.1.split_once(" after the news"));
-    println!("Jobs of hooks made after: {}", begun.map(|(after, _)| after).collect::<Vec<_>>().join(", "));
+    let delays = stage.scene.logged("created the Job of a hook", "after_ms");
+    println!("hook Jobs were created after these delays in ms: {}", Value::Array(delays));
 }

@@ -106,9 +106,12 @@ async fn saved(series: Series, name: &str) {
     assert_eq!(found["acknowledged"], "Possible", "its commits waited for nobody: {found}");
     assert_eq!(found["record"], "shop-1", "{found}");
     let instructions = found["instructions"].to_string();
-    assert!(instructions.contains("Save them: ") && instructions.contains("Rebuild "), "{instructions}");
+    assert!(
+        instructions.contains("Export the errant transactions: ") && instructions.contains("Rebuild "),
+        "{instructions}"
+    );
     let problems = scene.cluster("shop").await.data["status"]["servers"].to_string();
-    assert!(problems.contains("quarantined: it has 7 transactions"), "{problems}");
+    assert!(problems.contains("quarantined: 7 errant transactions"), "{problems}");
 
     // Kill the leader. The next leader must not create a second Job.
     again(&mut scene).await;
@@ -135,7 +138,11 @@ async fn saved(series: Series, name: &str) {
     let args = ["--base64-output=DECODE-ROWS", "--verbose", &file.to_string_lossy()];
     let text = run(&reader.to_string_lossy(), &args).unwrap();
     assert_eq!(text.matches("### INSERT INTO `app`.`t`").count(), 7, "{text}");
-    assert!(found["instructions"].to_string().contains(&format!("They are saved: saved/{}", manifest_name(&file))));
+    assert!(
+        found["instructions"]
+            .to_string()
+            .contains(&format!("The errant transactions were exported to saved/{}", manifest_name(&file)))
+    );
 
     // Delete the Job, as its TTL would. The export is recorded in the status, so it must not run again.
     drop(runner);
@@ -176,13 +183,13 @@ async fn status_gives_manual_export_instructions_without_a_volume() {
     let old = left_behind(&scene, &mut topology, 3).await;
     let found = entry(&scene, &old, "told", |found| found["extra"]["count"] == 3).await;
     assert_eq!(found["export"], Value::Null);
-    assert!(found["instructions"].to_string().contains("Save them: mysqlbinlog"), "{found}");
+    assert!(found["instructions"].to_string().contains("Export the errant transactions: mysqlbinlog"), "{found}");
     assert!(scene.kubernetes.list("Job").await.unwrap().is_empty());
     // Events are written independently of the status, so wait for this one.
     let judged = async || {
         let events = scene.kubernetes.list("Event").await.unwrap();
         let mut judged = events.iter().map(|event| &event.data).filter(|event| event["action"] == "Judge");
-        let told = "3 transactions that the primary lacks, possibly acknowledged";
+        let told = "3 errant transactions that clients may have seen commit";
         judged.any(|event| event["reason"] == "Quarantined" && event["note"].to_string().contains(told))
     };
     scene.until("told by an Event", judged).await;

@@ -273,7 +273,8 @@ async fn different_server_at_the_same_address_is_not_rebuilt() {
     let strange = async |scene: &Scene, _: &Topology| {
         let found = quarantined(&scene.cluster("shop").await, &old).unwrap_or_default();
         let message = found["rebuild"]["message"].as_str().unwrap_or_default();
-        found["rebuild"]["state"] == "Failed" && message == "another server has its address by now"
+        found["rebuild"]["state"] == "Failed"
+            && message == format!("the primary or a server with another server_uuid now responds at {old}")
     };
     supervised(&scene, &mut topology, &old, strange).await;
     let its_own = "SET GLOBAL super_read_only = OFF; CREATE DATABASE other; SET GLOBAL super_read_only = ON";
@@ -306,7 +307,9 @@ async fn server_with_possibly_confirmed_writes_is_not_rebuilt() {
     let found = entry(&scene, &old, "told", |found| found["rebuild"]["message"] != Value::Null).await;
     assert_eq!((&found["rebuild"]["state"], &found["rebuild"]["began"]), (&json!("Waiting"), &Value::Null), "{found}");
     let message = found["rebuild"]["message"].as_str().unwrap();
-    assert!(message.starts_with("a person decides, because clients may have been told"), "{found}");
+    let expected =
+        format!("review and rebuild {old} manually, because its errant transactions may be confirmed writes");
+    assert!(message.starts_with(&expected), "{found}");
     assert_eq!(topology.servers[0].value("SELECT COUNT(*) FROM app.t").await.unwrap(), "3");
     assert_eq!(discarded(&topology), 0);
 }

@@ -75,7 +75,7 @@ async fn mysql_operations_change_replication_as_requested() {
 
     shop.done("below", "Relocate", 1, shop.source(2)).await;
     shop.follows(1).await;
-    assert!(shop.refused("ring", "Relocate", 2, shop.source(1)).await.contains("replicates from it"));
+    assert!(shop.refused("ring", "Relocate", 2, shop.source(1)).await.contains("replicates from this server"));
     shop.done("gather", "RelocateReplicas", 2, json!({})).await;
     shop.done("detach", "Detach", 1, json!({})).await;
     assert!(shop.server(1).query("SHOW REPLICA STATUS").await.unwrap().is_empty());
@@ -147,7 +147,7 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
     assert_eq!(status["phase"], "Succeeded", "{status:#}");
     let checks = status["checks"].as_array().unwrap();
     let told = checks.iter().find(|check| check["name"] == "TargetReplicates").unwrap()["detail"].as_str().unwrap();
-    assert!(told.contains("would be moved"), "{told}");
+    assert!(told.contains("would first be repointed"), "{told}");
     let sources = "SELECT CONCAT(HOST, ':', PORT) FROM performance_schema.replication_connection_configuration";
     assert_eq!(shop.server(1).value(sources).await.unwrap(), shop.server(2).addr().to_string(), "nothing was touched");
 

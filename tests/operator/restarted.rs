@@ -81,7 +81,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     topology.servers[0].query("SET GLOBAL super_read_only = ON").await.unwrap();
     let told = async || {
         let status = scene.cluster("shop").await.data["status"].clone();
-        problems(&status, &primary).contains("shop-1 tried that not long ago")
+        problems(&status, &primary).contains("MysqlFailover shop-1 recently tried to make the primary writable")
     };
     scene.until("the reason is shown", told).await;
 }

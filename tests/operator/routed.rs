@@ -197,7 +197,7 @@ async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     let wish = json!({ "discovery": { "follow": false }, "routing": { "proxies": proxies } });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
     let told: Value = scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
-    assert!(told["message"].as_str().unwrap().ends_with("has no server told/other"), "{told}");
+    assert!(told["message"].as_str().unwrap().contains("has no backend server told/other;"), "{told}");
 }
 
 #[tokio::test]

@@ -194,6 +194,13 @@ impl Scene {
         std::fs::read_to_string(self.operator.log()).unwrap_or_default()
     }
 
+    /// Returns the value of `field` in each log line that has this message.
+    pub fn logged(&self, message: &str, field: &str) -> Vec<Value> {
+        let log = self.log();
+        let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        lines.filter(|line| line["message"] == message).map(|line| line[field].clone()).collect()
+    }
+
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<_> = log.lines().collect();

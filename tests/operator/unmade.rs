@@ -54,7 +54,7 @@ async fn veto_hook_reports_why_its_pod_cannot_be_created() {
     no_room(&scene, "pods").await;
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     let record = scene.record("drill", "Refused", |status| status["phase"] == "Refused").await;
-    assert!(record["message"].as_str().unwrap().starts_with("hook ask refuses it: "), "{record:#}");
+    assert!(record["message"].as_str().unwrap().starts_with("vetoed by hook ask: "), "{record:#}");
     let told = async || {
         let record = scene.record("drill", "Refused", |status| status["phase"] == "Refused").await;
         record["hooks"].to_string().contains("exceeded quota: none")
@@ -109,7 +109,7 @@ async fn terminating_namespace_fails_veto_hooks_and_prevents_new_failovers() {
     let status = asked.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail())).data["status"].clone();
     assert_eq!(status["phase"], "Refused", "{status:#}");
     let why = status["message"].as_str().unwrap();
-    assert!(why.starts_with("hook board refuses it: cannot create the Job: ") && why.contains(TERMINATED), "{why}");
+    assert!(why.starts_with("vetoed by hook board: failed to create the Job: ") && why.contains(TERMINATED), "{why}");
     assert!(all_say(&status, TERMINATED), "{status:#}");
     assert_eq!(topology.servers[0].value("SELECT @@global.read_only").await.unwrap(), "0");
 

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: cause.server must be given unless the failover is forced
+# Message: cause.server is required unless the failover is forced
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

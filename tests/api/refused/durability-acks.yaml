@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: durability.acks and durability.zones need durability.mode SemiSync
+# Message: durability.acks and durability.zones require durability.mode SemiSync
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: durability.zones must not be more than acks and the primary's zone: acks + 1
+# Message: durability.zones must be at most durability.acks + 1
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: failover.export needs exactly one of volumeClaimName and s3
+# Message: failover.export must have exactly one of volumeClaimName and s3
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

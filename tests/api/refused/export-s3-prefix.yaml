@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: export.s3.prefix must be names of letters, digits and _ . = - with a / between them
+# Message: export.s3.prefix must be path segments of letters, digits and _ . = -, separated by /
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: update
-# Message: spec is immutable: make a new MysqlFailover
+# Message: spec is immutable; create a new MysqlFailover
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

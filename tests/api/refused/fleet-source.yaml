@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: exactly one of sql, http and seeds must be given
+# Message: exactly one of sql, http and seeds must be set
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFleet
 metadata:

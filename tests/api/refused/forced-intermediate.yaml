@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: a forced failover is one of the primary: role must be Primary
+# Message: role must be Primary for a forced failover
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: cause.reason must be given when a failover is forced
+# Message: cause.reason is required for a forced failover
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

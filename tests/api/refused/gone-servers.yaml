@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: goneServers is for a failover that you force: cause.analysis must be Forced
+# Message: goneServers is allowed only if cause.analysis is Forced
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: otherwise there is no new primary
+# Message: because other events have no new primary
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: a hook needs exactly one of events and on
+# Message: a hook must have exactly one of events and on
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

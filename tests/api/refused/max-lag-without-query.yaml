@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: promotion.maxLag needs promotion.lagQuery
+# Message: promotion.maxLag requires promotion.lagQuery
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

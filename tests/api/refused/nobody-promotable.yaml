@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: at least one server must be allowed to become primary: not all of them may be MustNot
+# Message: at least one server must have a promotion rule other than MustNot
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

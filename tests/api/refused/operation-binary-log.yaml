@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: binaryLog is for PurgeBinaryLogs, which needs it
+# Message: binaryLog is required for PurgeBinaryLogs
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlOperation
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: update
-# Message: spec is immutable: make a new MysqlOperation
+# Message: spec is immutable; create a new MysqlOperation
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlOperation
 metadata:

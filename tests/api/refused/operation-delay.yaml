@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: delay is for DelayReplication, which needs it
+# Message: delay is required for DelayReplication, and not allowed for other actions
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlOperation
 metadata:

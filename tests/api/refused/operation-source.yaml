@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: source is for Relocate and RelocateReplicas
+# Message: source is allowed only for Relocate and RelocateReplicas
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlOperation
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: match must name at least one of host, hostPattern, zone, region, labels and serverUuid
+# Message: match must set at least one of host, hostPattern, zone, region, labels and serverUuid
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: match.host must be a host name or IP address in which * and ? may stand for other characters
+# Message: match.host must be a host name or IP address with optional * and ? wildcards
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: a proxy is either a haproxy or a proxysql
+# Message: a proxy must have exactly one of haproxy and proxysql
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

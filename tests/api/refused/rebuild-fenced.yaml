@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: failover.rebuild Clone needs failover.export, because what is discarded is saved before, and failover.oldPrimary Rejoin
+# Message: failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export, which exports errant transactions before the clone overwrites them
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: routing.dns needs a name, or the cluster a domain
+# Message: routing.dns requires routing.dns.name or spec.domain
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

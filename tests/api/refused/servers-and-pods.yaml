@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: exactly one of servers and podSelector must be given
+# Message: exactly one of servers and podSelector must be set
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: update
-# Message: spec is immutable: make a new MysqlSwitchover
+# Message: spec is immutable; create a new MysqlSwitchover
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlSwitchover
 metadata:

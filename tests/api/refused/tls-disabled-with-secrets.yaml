@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: tls.mode Disabled excludes tls.caSecretName and tls.clientSecretName
+# Message: tls.caSecretName and tls.clientSecretName must not be set if tls.mode is Disabled
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

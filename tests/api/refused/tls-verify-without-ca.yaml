@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: tls.mode VerifyCA and VerifyIdentity need tls.caSecretName
+# Message: tls.mode VerifyCA and VerifyIdentity require tls.caSecretName
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

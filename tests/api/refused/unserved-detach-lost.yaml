@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: failover.detachLost false is not served by this version yet
+# Message: failover.detachLost false is not supported yet
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
 # Refused by: rule
-# Message: discovery.addresses Resolve is not served by this version yet: name servers by IP address
+# Message: discovery.addresses Resolve is not supported yet; list the servers by IP address
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -34,7 +34,7 @@ async fn no_query_publishes_a_password() {
     let reported = async || {
         let status = site.status().await.to_string();
         assert!(!status.contains(PASSWORD), "{status}");
-        ["because it can read a password", "its result contains a password", "europe"]
+        ["because it can read a password", "discarded because it contains a password", "europe"]
             .iter()
             .all(|it| status.contains(it))
     };
@@ -55,7 +55,7 @@ async fn a_tls_fallback_and_an_unused_ca_are_reported() {
         .await;
     site.watch(json!({ "tls": { "caSecretName": "accounts" } })).await;
     let found = site.scene.condition("shop", "TlsVerified", "False", "Plaintext").await;
-    assert_mentions(&found, &[&site.addr(0), "the server offers no TLS", "tls.caSecretName is not used"]);
+    assert_mentions(&found, &[&site.addr(0), "the server does not support TLS", "tls.caSecretName is ignored"]);
     assert_mentions(&site.doctor(), &["warning Plaintext", "warning UnlimitedDiscovery"]);
     site.watch(json!({ "tls": { "mode": "Disabled" } })).await;
     site.scene.condition("shop", "TlsVerified", "False", "Disabled").await;
@@ -105,7 +105,7 @@ async fn user_supplied_audit_authors_are_unverified_and_deletions_are_logged() {
         let audit: Vec<Value> = serde_json::from_str(&audit).unwrap_or_default();
         let messages = || audit.iter().map(|entry| entry["Message"].as_str().unwrap());
         let has = |by: &str| messages().any(|it| it.contains(by) && it.ends_with(" (author unverified)"));
-        has("asked for by ann") && has("asked for by bob")
+        has("requested by ann") && has("requested by bob")
     };
     scene.until("marking both authors", marked).await;
 

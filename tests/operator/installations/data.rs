@@ -37,7 +37,10 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
     for replica in [1, 2] {
         assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.scene.log_tail());
     }
-    assert_mentions(&site.failover_ready("False", "CannotFence").await, &[&site.addr(1), "lost data"]);
+    assert_mentions(
+        &site.failover_ready("False", "CannotFence").await,
+        &[&site.addr(1), "not counted because of lost transactions"],
+    );
 
     site.watch(json!({ "failover": { "dataLoss": "Accept" } })).await;
     site.kill(1);
