@@ -50,7 +50,7 @@ async fn orchestrator_api_shows_topology_relocates_and_switches_over() {
     assert!(below.lines().last().unwrap().starts_with(&format!("  + {other}")), "{below}");
 
     let refused = get(&scene, &format!("relocate/{}/{}", path(one), path(other)));
-    assert_eq!(refused["Code"], "ERROR", "a replica cannot follow its own replica: {refused:#}");
+    assert_eq!(refused["Code"], "ERROR", "a replica cannot replicate from its own replica: {refused:#}");
     let indirect = get(&scene, &format!("graceful-master-takeover/shop/{}", path(other)));
     assert!(message(&indirect).contains("must be directly replicating from the master"), "{indirect:#}");
     let handed = get(&scene, &format!("graceful-master-takeover/shop/{}", path(one)));
@@ -126,12 +126,12 @@ async fn candidates_downtimes_and_global_pause_take_effect_immediately() {
     assert_eq!(address(&handed["Details"]["SuccessorKey"]), *other, "{handed:#}");
 
     get(&scene, &format!("begin-downtime/{}/ada/new%20disk/1h", path(one)));
-    scene.until("left alone", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
+    scene.until("in downtime", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
     let stored = scene.kubernetes.get("MysqlRegistration", "shop").await.unwrap().unwrap();
     assert_eq!(stored.data["spec"]["downtimes"][0]["server"], **one, "{stored:#?}");
     assert_eq!(stored.metadata.owner_references.unwrap()[0].kind, "MysqlCluster");
     get(&scene, &format!("end-downtime/{}", path(one)));
-    scene.until("served again", async || get(&scene, "downtimed") == serde_json::json!([])).await;
+    scene.until("out of downtime", async || get(&scene, "downtimed") == serde_json::json!([])).await;
 
     get(&scene, "disable-global-recoveries");
     let paused = scene.condition("shop", "Paused", "True", "AllPaused").await;
@@ -186,26 +186,26 @@ async fn requests_to_a_standby_operator_are_executed_by_the_leader() {
 
     let server = replica.replace(':', "/");
     has_done(&format!("begin-downtime/{server}/ada/new%20disk/1h"));
-    scene.until("left alone", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
+    scene.until("in downtime", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
     has_done(&format!("end-downtime/{server}"));
-    scene.until("served again", async || get(&scene, "downtimed") == serde_json::json!([])).await;
+    scene.until("out of downtime", async || get(&scene, "downtimed") == serde_json::json!([])).await;
     let same = async || {
         let told = get(&scene, "audit");
         told.to_string().contains("end-downtime") && told == get_from(&api, &scene, "audit")
     };
-    scene.until("the same audit everywhere", same).await;
+    scene.until("both operator replicas return the same audit log", same).await;
 
     let [first, last] = [&primary, &other].map(|server| server.replace(':', "/"));
     // Poll for the new source. On a busy machine, the API can respond before the next probe has observed the change.
     let follows = |source: &str| address(&get_from(&api, &scene, &format!("instance/{last}"))["MasterKey"]) == source;
     has_done(&format!("relocate/{last}/{server}"));
-    scene.until("below the replica", async || follows(&replica)).await;
+    scene.until("replicating from the replica", async || follows(&replica)).await;
     has_done(&format!("relocate-replicas/{server}/{first}"));
-    scene.until("below the primary", async || follows(&primary)).await;
+    scene.until("replicating from the primary", async || follows(&primary)).await;
 
     has_done(&format!("graceful-master-takeover-auto/shop/{server}"));
     assert_eq!(topology.servers[1].value("SELECT @@global.super_read_only").await.unwrap(), "0");
     let record = scene.kubernetes.failover_of("shop").await.unwrap().unwrap().data;
     let executor = record["status"]["executor"].as_str().unwrap();
-    assert!(executor.starts_with("operator-0_"), "who leads did it: {record:#}");
+    assert!(executor.starts_with("operator-0_"), "the leader must be the executor: {record:#}");
 }

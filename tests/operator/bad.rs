@@ -47,10 +47,10 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     apply(&scene, "no-secret", &addr("127.0.0.1:1"), "nothing", &none).await;
     secret(&scene, "half", &json!({ "username": "baton" })).await;
     apply(&scene, "half-secret", &addr("127.0.0.1:2"), "half", &none).await;
-    apply(&scene, "nobody", &addr("127.0.0.1:3"), "accounts", &none).await;
+    apply(&scene, "closed-port", &addr("127.0.0.1:3"), "accounts", &none).await;
     apply(&scene, "unknown-name", &addr("no-such-host.invalid:3306"), "accounts", &none).await;
     apply(&scene, "http", &says(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "accounts", &none).await;
-    apply(&scene, "mute", &says(b""), "accounts", &none).await;
+    apply(&scene, "unresponsive", &says(b""), "accounts", &none).await;
     apply(&scene, "same-server", good.servers[0].addr(), "accounts", &none).await;
     apply(&scene, "same-name", &addr("127.0.0.1:4"), "accounts", &json!({ "clusterName": "good" })).await;
     let spare_addr = spare.servers[0].addr();
@@ -60,10 +60,10 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     for (name, kind, status, reason, words) in [
         ("no-secret", "Stalled", "True", "SecretMissing", "nothing"),
         ("half-secret", "Stalled", "True", "SecretIncomplete", "password"),
-        ("nobody", "Ready", "False", "ConnectionRefused", "hint: check that MySQL is running"),
+        ("closed-port", "Ready", "False", "ConnectionRefused", "hint: check that MySQL is running"),
         ("unknown-name", "Ready", "False", "UnknownHost", "no-such-host.invalid"),
         ("http", "Ready", "False", "NotMysql", "hint: check the port, because"),
-        ("mute", "Ready", "False", "NoAnswer", "hint:"),
+        ("unresponsive", "Ready", "False", "NoAnswer", "hint:"),
         ("same-server", "Stalled", "True", "DuplicateServer", "/good"),
         ("same-name", "Stalled", "True", "DuplicateClusterName", "/good"),
         ("odd", "Ready", "False", "WrongCredentials", "hint: check the Secret"),
@@ -99,7 +99,7 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     assert_eq!(versions().await, before, "an idle operator writes nothing\n{}", scene.log_tail());
     let said = scene.log().lines().count() - lines;
     assert!(said < 20, "{said} lines in 15 s");
-    assert_eq!(condition(&scene.cluster("good").await, "Ready").unwrap(), since, "it was never anything but ready");
+    assert_eq!(condition(&scene.cluster("good").await, "Ready").unwrap(), since, "the healthy cluster must stay Ready");
     assert!(!scene.log().contains("rm -rf"), "a password is in the log");
 }
 

@@ -45,7 +45,11 @@ async fn told(scene: &Scene, port: u16, line: &str) -> String {
 async fn kill(scene: &Scene, topology: &mut Topology, host: &str) {
     topology.servers.iter_mut().find(|server| server.addr().host() == host).unwrap().crash().unwrap();
     let url = format!("http://{}/api/replication-analysis", scene.api);
-    scene.until("known to be dead", async || curl(&["-s", &url]).unwrap_or_default().contains("\"DeadMaster\"")).await;
+    scene
+        .until("the API reports DeadMaster", async || {
+            curl(&["-s", &url]).unwrap_or_default().contains("\"DeadMaster\"")
+        })
+        .await;
 }
 
 /// Replays the page's commands and returns the page with their current output.
@@ -74,7 +78,7 @@ async fn typed(scene: &Scene, topology: &mut Topology, page: &str) -> String {
 }
 
 #[tokio::test]
-#[ignore = "ORCHESTRATOR_CLIENT has to name the client of orchestrator 3.2.6"]
+#[ignore = "ORCHESTRATOR_CLIENT must be the path of orchestrator-client 3.2.6"]
 async fn every_command_of_the_client_is_answered_as_documented() {
     let _calm = API_SERVER.read().await;
     let options = Options {
@@ -97,14 +101,14 @@ async fn every_command_of_the_client_is_answered_as_documented() {
     let commands: Vec<_> = names.flat_map(|names| names.split("\"|\"")).collect();
     assert!(commands.len() > 100, "{help}");
     let missing: Vec<_> = commands.iter().filter(|name| !page.contains(&format!("-c {name}"))).collect();
-    assert!(missing.is_empty(), "nobody typed {missing:?}");
+    assert!(missing.is_empty(), "{PAGE} lacks these commands: {missing:?}");
 
     let now = typed(&scene, &mut topology, &page).await;
     if std::env::var_os("BATON_BLESS").is_some() {
         return fs::write(root().join(PAGE), &now).unwrap();
     }
     for (before, now) in page.lines().zip(now.lines()) {
-        assert_eq!(before, now, "{PAGE} is not what is told now: BATON_BLESS=1 writes that down");
+        assert_eq!(before, now, "{PAGE} differs from the current output; update it with BATON_BLESS=1");
     }
     assert_eq!(page.lines().count(), now.lines().count());
 }

@@ -38,7 +38,7 @@ async fn is_mended(scene: &Scene, topology: &Topology) {
         assert!(started.elapsed() < Duration::from_secs(20), "{}", scene.log_tail());
         sleep(Duration::from_millis(10)).await;
     }
-    println!("a timeout that somebody had set was mended after {} ms", started.elapsed().as_millis());
+    println!("a manually changed semi-sync timeout was reverted after {} ms", started.elapsed().as_millis());
     assert!(started.elapsed() < MENDED);
     // Until the operator has probed the repaired setting, it would report a failover as possibly lossy.
     sleep(Duration::from_secs(2)).await;
@@ -51,19 +51,26 @@ async fn is_back(scene: &Scene, old: &Server) {
     scene.condition("shop", "Replicating", "True", "Replicating").await;
     scene.condition("shop", "Durable", "True", "SemiSync").await;
     let acknowledges = async || ackers(scene).await["ackers"].to_string().contains(&old.addr().to_string());
-    scene.until("the old primary is written down", acknowledges).await;
+    scene.until("the old primary is persisted as a semi-sync replica", acknowledges).await;
     let off = "SELECT @@global.rpl_semi_sync_source_enabled";
-    assert_eq!(old.value(off).await.unwrap_or_else(|_| "0".to_owned()), "0", "only the primary waits");
+    assert_eq!(
+        old.value(off).await.unwrap_or_else(|_| "0".to_owned()),
+        "0",
+        "only the primary may wait for semi-sync ACKs"
+    );
 }
 
 /// Checks that an old primary that died with commits waiting for an ACK is quarantined and is not a semi-sync replica.
 /// The status must show that those commits were never confirmed.
 async fn is_kept_out(scene: &Scene, old: &Server, extra: &str) {
-    println!("the old primary has rows of its own: {extra}");
+    println!("the old primary has errant transactions: {extra}");
     let address = old.addr().to_string();
     let told = entry(scene, &address, "the old primary is quarantined", |found| !found["extra"].is_null()).await;
     assert_eq!((&told["extra"]["set"], &told["acknowledged"]), (&json!(extra), &json!("Impossible")), "{told:#}");
-    assert!(!ackers(scene).await["ackers"].to_string().contains(&address), "it does not acknowledge");
+    assert!(
+        !ackers(scene).await["ackers"].to_string().contains(&address),
+        "a quarantined server must not be a semi-sync replica"
+    );
 }
 
 #[tokio::test]
@@ -108,7 +115,7 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     sleep(Duration::from_millis(500)).await;
     let history = writers.stop().await;
     let verdict = check(&config, new.addr(), &history).await.unwrap();
-    println!("acknowledged {}, lost {}", history.counts().0, verdict.lost.len());
+    println!("confirmed {}, lost {}", history.counts().0, verdict.lost.len());
     assert!(verdict.lost.is_empty(), "{verdict:?}");
     assert_eq!(record["lost"]["known"], "None", "{record}");
     // The crash may have left transactions in the old primary's binary log that were neither sent to a replica nor

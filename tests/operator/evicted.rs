@@ -117,7 +117,7 @@ async fn pod_deletion_triggers_switchover_and_reads_go_to_healthy_replicas() {
     let uid =
         run("kubectl", &["-n", scene.namespace(), "get", "pod", "shop-0", "-o", "jsonpath={.metadata.uid}"]).unwrap();
     let name = format!("shop-deletion-{}", &uid[..8]);
-    let waited = scene.kubernetes.wait("MysqlSwitchover", &name, "over", bound, over).await;
+    let waited = scene.kubernetes.wait("MysqlSwitchover", &name, "finished", bound, over).await;
     let status = waited.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail())).data["status"].clone();
     assert_eq!(status["from"], json!(first.addr().to_string()), "{status:#}");
     assert_eq!(first.value("SELECT @@global.super_read_only").await.unwrap(), "1");

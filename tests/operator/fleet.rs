@@ -85,7 +85,7 @@ async fn clusters_follow_their_inventory() {
     let args = ["-n", scene.namespace(), "patch", "myc", "shop-db", "--type", "merge", "-p", patch];
     baton::testing::process::run("kubectl", &args).unwrap();
     let follows = async || scene.cluster("shop-db").await.data["spec"]["discovery"]["follow"] == false;
-    scene.until("what the fleet gives is back", follows).await;
+    scene.until("the fleet reverts the manual change", follows).await;
 
     // An empty inventory, or one with an invalid row, must not delete any cluster.
     list(&inventory, &[]).await;
@@ -94,7 +94,7 @@ async fn clusters_follow_their_inventory() {
     list(&inventory, &[&all[..], &[("", "192.0.2.3", 3306)]].concat()).await;
     let mistaken =
         async || is(&scene, "False", "Incomplete").await["problems"][0] == "row 5 (? 192.0.2.3): the name is empty";
-    scene.until("the mistake is told", mistaken).await;
+    scene.until("the invalid row is reported", mistaken).await;
 
     // A cluster that is removed from the inventory is deleted.
     list(&inventory, &all[..3]).await;
@@ -185,5 +185,5 @@ async fn fleet_creates_clusters_from_seeds_and_keeps_them_if_inventory_times_out
     apply(json!({ "http": { "url": format!("http://{}/servers", silent.local_addr().unwrap()) } })).await;
     let told = is(&scene, "False", "SourceFailed").await["conditions"][0]["message"].clone();
     assert!(told.as_str().unwrap().starts_with("failed to read the inventory: the request timed out"), "{told}");
-    assert_eq!(scene.kubernetes.list("MysqlCluster").await.unwrap().len(), 2, "none is removed");
+    assert_eq!(scene.kubernetes.list("MysqlCluster").await.unwrap().len(), 2, "no MysqlCluster may be deleted");
 }

@@ -29,7 +29,7 @@ async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
         assert!(status["message"].as_str().unwrap().contains(why), "{status}");
     }
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.offline_mode";
-    assert_eq!(topology.servers[0].value(writable).await.unwrap(), "1", "nothing was touched");
+    assert_eq!(topology.servers[0].value(writable).await.unwrap(), "1", "the servers must be unchanged");
 
     let server = &topology.servers[0];
     server.query("CREATE DATABASE IF NOT EXISTS shop").await.unwrap();
@@ -47,7 +47,7 @@ async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
     assert_eq!(topology.servers[0].value("SELECT @@global.super_read_only").await.unwrap(), "1");
     // The cluster status follows a moment later, because a failover does not wait for informational status updates.
     let shown = async || scene.cluster("shop").await.data["status"]["primary"] == third.as_str();
-    scene.until("the new primary is shown", shown).await;
+    scene.until("the status shows the new primary", shown).await;
 
     let told =
         || traces.lock().unwrap().first().map(|(_, told)| told["resourceSpans"][0]["scopeSpans"][0]["spans"].clone());

@@ -63,7 +63,7 @@ async fn kill(scene: &Scene, topology: &mut Topology, index: usize) -> Value {
 async fn predicted_failover_matches_the_real_one() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
-    let scene = Scene::new("foretold").await;
+    let scene = Scene::new("prediction").await;
     pod(&scene).await;
     scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
 
@@ -78,7 +78,7 @@ async fn predicted_failover_matches_the_real_one() {
         println!("{drawn}");
         row.split_whitespace().any(|word| word == "1")
     };
-    scene.until("seen to lack a transaction", drawn).await;
+    scene.until("the topology shows one missing transaction", drawn).await;
     topology.servers[2].query("START REPLICA SQL_THREAD").await.unwrap();
     scene.condition("shop", "FailoverReady", "True", "Ready").await;
 

@@ -80,7 +80,7 @@ impl Tracked {
     /// Waits until there is no drift. This normally succeeds at once, but a status update between the two reads of
     /// `kubectl diff` shows up as a difference.
     async fn is_as_written(&self, scene: &Scene) {
-        scene.until("as it is written down", async || self.drift(scene).is_empty()).await;
+        scene.until("no drift from the manifest", async || self.drift(scene).is_empty()).await;
     }
 
     /// Returns the changes that the tool would apply now.
@@ -96,7 +96,7 @@ async fn fail_over(scene: &Scene, cluster: &str, record: &str) {
     scene.kubernetes.apply("MysqlFailover", request(record, cluster, None)).await.unwrap();
     let done = scene.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
     let shown = async || scene.cluster(cluster).await.data["status"]["primary"] == done["newPrimary"];
-    scene.until("the new primary is shown", shown).await;
+    scene.until("the status shows the new primary", shown).await;
     scene.condition(cluster, "Replicating", "True", "Replicating").await;
 }
 
@@ -116,7 +116,7 @@ async fn remove(scene: &Scene, cluster: &Tracked, topology: &Topology) {
     for server in &topology.servers {
         writable += u32::from(server.value("SELECT @@global.super_read_only").await.unwrap() == "0");
     }
-    assert_eq!(writable, 1, "the primary of {} goes on", cluster.name);
+    assert_eq!(writable, 1, "the primary of {} must stay writable", cluster.name);
 }
 
 #[tokio::test]
@@ -145,7 +145,7 @@ async fn failovers_cause_no_gitops_drift() {
     for (cluster, topology) in tracked.iter().zip(&topologies) {
         cluster.write(topology, 7);
         let drift = cluster.drift(&scene);
-        assert!(drift.contains("keepRecords: 7"), "a change of the owner's is seen: {drift}");
+        assert!(drift.contains("keepRecords: 7"), "the diff must show the changed manifest: {drift}");
     }
     fail_over(&scene, "shop", "shop-second").await;
     for cluster in &tracked {

@@ -106,7 +106,7 @@ async fn failover_runs_each_hook_once_and_in_order() {
     scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     // Kill the leader while the hooks run. The next leader must not create their Jobs again.
     again(&mut scene).await;
-    let record = scene.record("shop-1", "hooks ended", over).await;
+    let record = scene.record("shop-1", "finished running its hooks", over).await;
     let wanted = [
         ("ask", "PreFailover", "Succeeded"),
         ("tell", "OnFailureDetection", "Succeeded"),
@@ -120,7 +120,7 @@ async fn failover_runs_each_hook_once_and_in_order() {
     assert!(record["hooks"][4]["message"].as_str().unwrap().starts_with("no such ticket: shop-1"), "{record:#}");
     let jobs = scene.kubernetes.list("Job").await.unwrap();
     let hooks = jobs.iter().filter(|job| job.metadata.name.as_ref().unwrap().contains("-hook-"));
-    assert_eq!(hooks.count(), wanted.len(), "each once");
+    assert_eq!(hooks.count(), wanted.len(), "each hook must have exactly one Job");
     let heard = heard.lock().unwrap().clone();
     assert_eq!(heard.len(), 2, "{heard:?}");
     // Hooks for different events run concurrently, so the requests can arrive in any order.
@@ -144,7 +144,7 @@ async fn intermediate_primary_failover_runs_intermediate_hooks() {
     let spec = json!({ "clusterName": "shop", "action": "Relocate", "server": below, "source": between });
     assert_eq!(scene.ask("MysqlOperation", "below", spec).await["phase"], "Succeeded");
     topology.servers[1].crash().unwrap();
-    scene.until("both are told", async || heard.lock().unwrap().len() == 2).await;
+    scene.until("both hook requests arrive", async || heard.lock().unwrap().len() == 2).await;
     let mut told: Vec<_> = heard.lock().unwrap().iter().map(|(_, told)| told.clone()).collect();
     told.sort_by_key(|told| told["BATON_EVENT"].to_string());
     let events: Vec<_> = told.iter().map(|told| told["BATON_EVENT"].as_str().unwrap()).collect();
@@ -157,7 +157,7 @@ async fn intermediate_primary_failover_runs_intermediate_hooks() {
         )
     };
     assert_eq!((of("FAILED"), of("SUCCESSOR")), (between, primary), "{:#}", told[1]);
-    let record = scene.record(told[1]["BATON_RECORD"].as_str().unwrap(), "hooks ended", over).await;
+    let record = scene.record(told[1]["BATON_RECORD"].as_str().unwrap(), "finished running its hooks", over).await;
     assert!(ran(&record).iter().map(|(.., outcome)| outcome).eq(["Succeeded"; 2]), "{record:#}");
 }
 
@@ -175,7 +175,7 @@ async fn hook_can_veto_a_failover_and_a_switchover() {
     let record = scene.record("drill", "ended", ended).await;
     let message = record["message"].as_str().unwrap();
     assert!(message.starts_with("vetoed by hook calendar: frozen until monday"), "{record:#}");
-    assert_eq!(record["steps"], Value::Null, "nothing was touched: {record:#}");
+    assert_eq!(record["steps"], Value::Null, "the servers must be unchanged: {record:#}");
 
     let status = scene.switch_over("tonight").await;
     assert_eq!(status["phase"], "Refused", "{status:#}");
@@ -210,9 +210,12 @@ async fn hung_hook_is_terminated_at_its_timeout() {
     topology.servers[0].crash().unwrap();
     let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let ended = |outcome: &str| ["Succeeded", "Failed"].contains(&outcome);
-    assert!(ran(&record).iter().all(|(.., outcome)| !ended(outcome)), "it waits for no hook: {record:#}");
+    assert!(
+        ran(&record).iter().all(|(.., outcome)| !ended(outcome)),
+        "the failover must not wait for a hook: {record:#}"
+    );
     let over = |status: &Value| ran(status).iter().filter(|(.., outcome)| outcome == "Failed").count() == 2;
-    scene.record("shop-1", "hooks ended", over).await;
+    scene.record("shop-1", "finished running its hooks", over).await;
 
     let wish = json!({ "discovery": { "follow": false }, "hooks": slow(&["PreFailover"], "Abort", "3s") });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
@@ -258,13 +261,13 @@ async fn user_input_cannot_inject_into_http_sql_or_shell_hooks() {
     let asked = json!({ "clusterName": "shop", "requestedBy": who, "reason": why });
     let status = scene.ask("MysqlSwitchover", "tonight", asked).await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}");
-    let record = scene.record("shop-1", "hooks ended", over).await;
+    let record = scene.record("shop-1", "finished running its hooks", over).await;
     let outcomes: Vec<_> = ran(&record).into_iter().map(|(name, _, outcome)| format!("{name} {outcome}")).collect();
     assert_eq!(outcomes, ["who Succeeded", "why Failed", "row Succeeded", "script Succeeded"], "{record:#}");
     let message = record["hooks"][1]["message"].as_str().unwrap();
     assert!(
         message.contains("the value of HTTP header X-Why contains an invalid character"),
-        "it would be another header: {message}"
+        "a line break would inject a header: {message}"
     );
     let heard = heard.lock().unwrap().clone();
     let [(headers, told)] = &heard[..] else { panic!("{heard:?}") };

@@ -64,7 +64,7 @@ impl Lost {
         let new = record["newPrimary"].as_str().unwrap().to_owned();
         let new = self.topology.servers.iter().find(|server| server.addr().to_string() == new).unwrap();
         let verdict = check(&self.config, new.addr(), &history).await.unwrap();
-        println!("{}: acknowledged {}, lost {}", self.name, history.counts().0, verdict.lost.len());
+        println!("{}: confirmed {}, lost {}", self.name, history.counts().0, verdict.lost.len());
         assert!(verdict.lost.is_empty(), "{verdict:?}\n{}", scene.log_tail());
         assert_eq!(record["lost"]["known"], "None", "{record:#}");
         for server in &self.topology.servers[1..] {
@@ -73,7 +73,7 @@ impl Lost {
         }
         let records = scene.kubernetes.list("MysqlFailover").await.unwrap();
         let of_cluster = records.iter().filter(|record| record.data["spec"]["clusterName"] == self.name.as_str());
-        assert_eq!(of_cluster.count(), 1, "one failover, whoever carried it out");
+        assert_eq!(of_cluster.count(), 1, "exactly one failover, regardless of the executor");
         (record, self.topology)
     }
 }
@@ -166,7 +166,7 @@ async fn frozen_job_changes_nothing_when_it_resumes() {
         let record = lost.succeeds(&scene).await;
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
         assert!(text(&record, "/job/message").contains("did not renew its executor lease"), "{point}");
-        assert!(jobs.process(&job).unwrap().is_running(), "{point}: it is frozen");
+        assert!(jobs.process(&job).unwrap().is_running(), "{point}: the frozen Job must still exist");
         jobs.signal(&job, Signal::Continue).unwrap();
         assert_eq!(exit_code(&mut jobs, &job).await, Some(3), "{point}: {}", jobs.log(&job));
         let (after, _servers) = lost.ended_well(&scene).await;
@@ -186,7 +186,7 @@ async fn operator_executes_failover_if_job_never_starts() {
         let events = scene.kubernetes.list("Event").await.unwrap();
         events.iter().any(|event| event.data["reason"] == "JobReplaced")
     };
-    scene.until("told", told).await;
+    scene.until("a JobReplaced Event", told).await;
     // A Job that starts only now must find nothing to do.
     let mut jobs = scene.jobs();
     let job = next(&mut jobs, &scene).await;

@@ -143,7 +143,7 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
         stream::iter(0..256).then(|_| TcpStream::connect(&scene.api)).map(Result::unwrap).collect().await;
     let asked = Instant::now();
     assert!(curl(&["-sf", &format!("http://{}/api/health", scene.api)]).is_some());
-    println!("the API answered after {} ms", asked.elapsed().as_millis());
+    println!("the API responded after {} ms", asked.elapsed().as_millis());
 
     let crashed = Instant::now();
     healthy.servers[0].crash().unwrap();

@@ -62,7 +62,7 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
         events.iter().any(|event| event.data["reason"] == reason && event.data["regarding"]["kind"] == "MysqlCluster")
     };
     topology.servers[1].crash().unwrap();
-    scene.until("told", async || said("PrimarySingleReplicaDead").await).await;
+    scene.until("an Event for the dead replica", async || said("PrimarySingleReplicaDead").await).await;
     assert!(scene.metric("baton_analysis{") > 0.0 && scene.metric("baton_probe_failures_total") > 0.0);
     topology.servers[1].restart().await.unwrap();
     scene.condition("shop", "Replicating", "True", "Replicating").await;
@@ -70,7 +70,7 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
     // A failover emits Events for both the MysqlCluster and the MysqlFailover.
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     scene.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
-    scene.until("told", async || said("FailoverSucceeded").await).await;
+    scene.until("an Event for the failover", async || said("FailoverSucceeded").await).await;
     let events = scene.kubernetes.list("Event").await.unwrap();
     assert!(events.iter().any(|event| event.data["regarding"]["name"] == "drill"), "{events:?}");
     for line in ["baton_recovery_phase_seconds_count", "baton_recovery_step_seconds_count", "baton_recoveries_total"] {
@@ -80,12 +80,12 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
 
     // Deleting a cluster removes its metric series, and a graceful shutdown releases the Lease.
     scene.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
-    scene.until("forgotten", async || scene.metric("baton_cluster_servers") < 0.5).await;
+    scene.until("the cluster's metrics are removed", async || scene.metric("baton_cluster_servers") < 0.5).await;
     scene.operator.signal(Signal::Terminate).unwrap();
     assert_eq!(scene.operator.ended(Duration::from_secs(15)).await, Some(0), "{}", scene.log());
     let leases = scene.kubernetes.list("Lease").await.unwrap();
     let holder = leases[0].data.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default();
-    assert_eq!(holder, "", "given back at once");
+    assert_eq!(holder, "", "a graceful shutdown must release the Lease");
 }
 
 /// There is no standby in this test, so the same process acquires the Lease again under a new holder identity.
@@ -104,7 +104,9 @@ async fn leader_releases_lease_on_yield_request_and_rejoins_election() {
     assert!(told.as_ref().is_some_and(|told| told.contains("\"Details\":\"another\"")), "{told:?}");
     scene.until("leading again", async || !["", &*first].contains(&&*holder().await)).await;
     let state = format!("http://{}/api/raft-state", scene.api);
-    scene.until("answering again", async || curl(&["-sf", &state]).as_deref() == Some("\"Leader\"")).await;
+    scene
+        .until("the API reports leadership again", async || curl(&["-sf", &state]).as_deref() == Some("\"Leader\""))
+        .await;
     assert!(scene.operator.is_running());
 }
 
@@ -137,7 +139,12 @@ async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode";
     let frozen = Frozen::now();
-    assert_eq!(scene.operator.ended(Duration::from_secs(20)).await, Some(3), "leadership is lost: {}", scene.log());
+    assert_eq!(
+        scene.operator.ended(Duration::from_secs(20)).await,
+        Some(3),
+        "the operator must exit when it loses leadership: {}",
+        scene.log()
+    );
     // Restart the operator whenever it exits, as a kubelet would.
     for _ in 0..4 {
         scene.restart();
@@ -161,7 +168,7 @@ async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     drop(frozen);
     scene.until("leading again", async || scene.metric("baton_leader ") > 0.5).await;
     scene.condition("shop", "FailoverReady", "True", "Ready").await;
-    assert!(scene.kubernetes.list("MysqlFailover").await.unwrap().is_empty(), "nothing was failed over");
+    assert!(scene.kubernetes.list("MysqlFailover").await.unwrap().is_empty(), "there must be no failover");
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     scene.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
 }

@@ -1,6 +1,6 @@
-// Somebody before the web page of one cluster. Each line of the standard input is a deed with its servers; the answer is how
-// many milliseconds after it was done the page showed it. Arguments: the folder with playwright-core, the page, a folder for
-// pictures.
+// Simulates a user on the web page of one cluster. Each line of standard input is an action and its servers. For each, prints
+// the milliseconds from the action's completion until the page showed the result. Arguments: the folder with playwright-core,
+// the page's URL, and a folder for screenshots.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -10,7 +10,7 @@ const [folder, address, pictures] = process.argv.slice(2);
 const { chromium } = createRequire(`${folder}/`)("playwright-core");
 const browser = await chromium.launch({ executablePath: execSync("command -v chromium", { encoding: "utf8" }).trim() });
 const page = await browser.newPage({ viewport: { width: 1280, height: 1000 } });
-// Whatever the operator does to real servers may take long on a busy machine.
+// Actions on real servers can be slow on a busy machine.
 page.setDefaultTimeout(60_000);
 await page.goto(address);
 await page.locator("#live.on").waitFor();
@@ -26,7 +26,7 @@ async function choose(server, name) {
   await row(server).getByRole("button", { name }).click();
 }
 
-/** Agrees to what the dialog shows; how long after that was done the page showed it. */
+/** Confirms the dialog. Returns the milliseconds from the action's completion until `shown` appears. */
 async function agree(deed, name, shown) {
   const button = dialog.getByRole("button", { name, exact: true });
   await button.waitFor();
@@ -53,7 +53,7 @@ const deeds = {
     return agree("switchover", "Switch over", primary(to));
   },
   async move(server, source) {
-    // The old primary has to follow the new one first.
+    // The old primary must replicate from the new one first.
     await row(source).locator(".unseen", { hasText: "replicates from" }).waitFor({ state: "attached" });
     await row(server).locator("th").dragTo(row(source).locator("th"));
     return agree("move", "Change source", row(server).getByText(`replicates from ${source}`));

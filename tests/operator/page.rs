@@ -27,7 +27,8 @@ struct Person {
 
 impl Person {
     fn at(page: &str) -> Self {
-        let folder = run(&root().join("dev/browser/fetch.sh").to_string_lossy(), &[]).expect("there is a browser");
+        let folder =
+            run(&root().join("dev/browser/fetch.sh").to_string_lossy(), &[]).expect("failed to fetch the browser");
         let pictures = Path::new(env!("CARGO_TARGET_TMPDIR")).join("page");
         std::fs::create_dir_all(&pictures).unwrap();
         let mut browser = Command::new("node");
@@ -44,8 +45,9 @@ impl Person {
     /// Performs an action in the browser and waits until the page shows its result.
     async fn does(&mut self, scene: &Scene, deed: &str) {
         self.told.write_all(format!("{deed}\n").as_bytes()).await.unwrap();
-        let answer = timeout(PATIENCE, self.answers.next_line()).await.expect("an answer").unwrap();
-        let took = answer.unwrap_or_else(|| panic!("nobody could {deed}\n{}", scene.log_tail()));
+        let answer =
+            timeout(PATIENCE, self.answers.next_line()).await.expect("the browser did not respond in time").unwrap();
+        let took = answer.unwrap_or_else(|| panic!("the browser failed to perform {deed}\n{}", scene.log_tail()));
         println!("{deed}: on the page {took} ms after it was done");
     }
 }
@@ -74,7 +76,7 @@ async fn web_page_actions_take_effect_on_the_servers() {
     assert!(writable(&topology, 1).await && !writable(&topology, 0).await);
     let asked = newest(&scene, "MysqlSwitchover").await;
     assert_eq!((&asked["spec"]["requestedBy"], &asked["spec"]["reason"]), (&json!("web page"), &json!("new disk")));
-    assert_eq!(scene.kubernetes.list("MysqlSwitchover").await.unwrap().len(), 1, "nothing is left of its dry runs");
+    assert_eq!(scene.kubernetes.list("MysqlSwitchover").await.unwrap().len(), 1, "the dry runs must be deleted");
 
     ada.does(&scene, &format!("move {third} {first}")).await;
     let source = "SELECT PORT FROM performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''";
@@ -91,7 +93,7 @@ async fn web_page_actions_take_effect_on_the_servers() {
     ada.does(&scene, &format!("stop {third}")).await;
     ada.does(&scene, &format!("start {third}")).await;
     let downtime = format!("http://{}/api/begin-downtime/{}/bob/disk/1h", scene.api, third.replace(':', "/"));
-    curl(&["-s", "-f", &downtime]).expect("a downtime begins");
+    curl(&["-s", "-f", &downtime]).expect("failed to begin the downtime");
     ada.does(&scene, &format!("serve {third}")).await;
     assert!(spec().await["maintenance"].as_array().is_none_or(Vec::is_empty));
     let registered = scene.kubernetes.get("MysqlRegistration", "shop").await.unwrap().unwrap().data;

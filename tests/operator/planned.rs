@@ -28,7 +28,7 @@ async fn is_over(scene: &Scene, topology: &Topology, to: &Value) {
         let idle = condition(&cluster, "Reconciling").is_some_and(|found| found["status"] == "False");
         idle && cluster.data["status"]["lastFailover"]["phase"] == "Succeeded"
     };
-    scene.until("over", idle).await;
+    scene.until("finished", idle).await;
     let new = topology.servers.iter().find(|server| *to == server.addr().to_string()).unwrap();
     for server in &topology.servers {
         topology.caught_up(server, new).await.unwrap();
@@ -63,7 +63,7 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     assert!(why.starts_with("there is no MysqlCluster nothing"), "{why}");
     assert_eq!(nowhere["checks"][0]["name"], "ClusterServed", "{nowhere:#}");
     let record = scene.kubernetes.get("MysqlFailover", done["record"].as_str().unwrap()).await.unwrap().unwrap();
-    assert!(record.metadata.creation_timestamp.unwrap().0 >= at, "it did not wait until {at}");
+    assert!(record.metadata.creation_timestamp.unwrap().0 >= at, "the switchover started before {at}");
 
     is_over(&scene, &topology, &done["to"]).await;
     let before = executed(&topology).await;
@@ -83,8 +83,12 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
         (&json!("Refused"), &json!("spec.deadline passed before the switchover could start")),
         "{late:#}"
     );
-    assert_eq!(executed(&topology).await, before, "nothing was touched");
-    assert_eq!(scene.kubernetes.list("MysqlFailover").await.unwrap().len(), 1, "there is one record, of the first");
+    assert_eq!(executed(&topology).await, before, "the servers must be unchanged");
+    assert_eq!(
+        scene.kubernetes.list("MysqlFailover").await.unwrap().len(),
+        1,
+        "only the first switchover creates a MysqlFailover"
+    );
 
     let newest = scene.cluster("shop").await.data["status"]["lastSwitchover"].clone();
     assert_eq!(newest["to"], done["to"], "the newest switchover is shown: {newest}");

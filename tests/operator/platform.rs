@@ -166,7 +166,7 @@ impl Stage {
     async fn leads(&self, to: &str) {
         let wanted = format!("{NAME}. 5 A {}", to.rsplit_once(':').unwrap().0);
         let leads = async || self.platform.names.records(NAME) == [wanted.clone()];
-        self.scene.until(&format!("{NAME} leads to {to}"), leads).await;
+        self.scene.until(&format!("{NAME} points to {to}"), leads).await;
     }
 
     /// Waits for the `COUNT` chat and monitoring messages that follow the first `before`.
@@ -233,7 +233,10 @@ impl Stage {
         let status = self.scene.switch_over("again").await;
         assert!(status["phase"] == "Refused" && is_at_work(&status), "{status:#}");
         let [over] = self.told(3).await;
-        assert!(over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK), "nothing began: {over}");
+        assert!(
+            over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK),
+            "the switchover must not start: {over}"
+        );
         self.platform.at_work(false).await;
         assert_eq!(jobs.value("SELECT log FROM platform.jobs WHERE status = 3").await.unwrap(), "other");
         let [_, second, _] = &self.servers;
@@ -257,7 +260,7 @@ impl Stage {
         // failover ended.
         let before = "SELECT CONCAT(COUNT(*), MIN(begun < ended)) FROM platform.jobs WHERE log = 'mysqlfailover/wrong'";
         let before = self.platform.database.servers[0].value(before).await.unwrap();
-        assert_eq!(before, "11", "one row, which said that it ran before it was over");
+        assert_eq!(before, "11", "expected one row, created before the failover ended");
         self.shown("A failed failover", 4, &job).await
     }
 
@@ -271,7 +274,7 @@ impl Stage {
             let seen = cluster.data["status"]["observedGeneration"] == json!(cluster.metadata.generation);
             seen && cluster.data["spec"]["hooks"][0]["events"][1] == "PreFailover"
         };
-        self.scene.until("failovers ask", asks).await;
+        self.scene.until("the veto hook is configured for PreFailover", asks).await;
         self.platform.at_work(true).await;
         self.shop.servers[1].crash().unwrap();
         self.failover("refused", |status| status["phase"] == "Refused" && is_at_work(status)).await;
@@ -290,7 +293,10 @@ impl Stage {
     async fn a_failover(&self, clients: Writers) -> String {
         let [first, second, third] = &self.servers;
         let refused = |status: &Value| ["Refused", "Failed"].iter().any(|phase| status["phase"] == *phase);
-        self.failover("asked again", |status| status["oldPrimary"] == json!(second) && !refused(status)).await;
+        self.failover("a new failover passes the veto hook", |status| {
+            status["oldPrimary"] == json!(second) && !refused(status)
+        })
+        .await;
         let succeeded = |status: &Value| status["phase"] == "Succeeded" && status["newPrimary"] == json!(first);
         self.failover("failed over", succeeded).await;
         self.moved(clients, second, first).await;

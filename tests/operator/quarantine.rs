@@ -84,7 +84,7 @@ pub async fn again(scene: &mut Scene) {
             return;
         }
     }
-    panic!("it does not start: {}", scene.log());
+    panic!("the operator failed to start: {}", scene.log());
 }
 
 async fn saved(series: Series, name: &str) {
@@ -101,9 +101,10 @@ async fn saved(series: Series, name: &str) {
     let old = left_behind(&scene, &mut topology, 7).await;
 
     // Nothing runs Jobs yet. The server must still be fenced and evaluated, and exactly one export Job must be created.
-    let found = entry(&scene, &old, "told", |found| found["export"]["state"] != Value::Null).await;
+    let found =
+        entry(&scene, &old, "the status shows the quarantine", |found| found["export"]["state"] != Value::Null).await;
     assert_eq!(found["extra"]["count"], 7, "{found}");
-    assert_eq!(found["acknowledged"], "Possible", "its commits waited for nobody: {found}");
+    assert_eq!(found["acknowledged"], "Possible", "commits did not wait for a semi-sync ACK: {found}");
     assert_eq!(found["record"], "shop-1", "{found}");
     let instructions = found["instructions"].to_string();
     assert!(
@@ -117,7 +118,7 @@ async fn saved(series: Series, name: &str) {
     again(&mut scene).await;
     let claims = BTreeMap::from([("saved".to_owned(), volume.path().to_owned())]);
     let runner = Kubelet::start(scene.kubernetes.client(), scene.namespace(), program, claims, logs.path());
-    let found = entry(&scene, &old, "saved", |found| found["export"]["state"] == "Succeeded").await;
+    let found = entry(&scene, &old, "the export succeeds", |found| found["export"]["state"] == "Succeeded").await;
     let jobs = scene.kubernetes.list("Job").await.unwrap();
     let exports = |job: &kube::core::DynamicObject| {
         job.metadata.name.as_ref().is_some_and(|name| name.starts_with("baton-export-"))
@@ -181,7 +182,7 @@ async fn status_gives_manual_export_instructions_without_a_volume() {
     let scene = Scene::new("no-export").await;
     scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let old = left_behind(&scene, &mut topology, 3).await;
-    let found = entry(&scene, &old, "told", |found| found["extra"]["count"] == 3).await;
+    let found = entry(&scene, &old, "the status shows the quarantine", |found| found["extra"]["count"] == 3).await;
     assert_eq!(found["export"], Value::Null);
     assert!(found["instructions"].to_string().contains("Export the errant transactions: mysqlbinlog"), "{found}");
     assert!(scene.kubernetes.list("Job").await.unwrap().is_empty());
@@ -192,7 +193,7 @@ async fn status_gives_manual_export_instructions_without_a_volume() {
         let told = "3 errant transactions that clients may have seen commit";
         judged.any(|event| event["reason"] == "Quarantined" && event["note"].to_string().contains(told))
     };
-    scene.until("told by an Event", judged).await;
+    scene.until("a Quarantined Event", judged).await;
     // The old primary must be read-only.
     assert_eq!(topology.servers[0].value("SELECT @@global.super_read_only").await.unwrap(), "1");
 }

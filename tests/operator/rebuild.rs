@@ -75,16 +75,16 @@ async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
         let waits = "SELECT COUNT(*) FROM performance_schema.processlist WHERE STATE LIKE 'Waiting for semi-sync%'";
         Ok(topology.servers[0].value(waits).await? == "1")
     };
-    let waiting = eventually("the row waits", Duration::from_secs(10), written).await;
+    let waiting = eventually("the commit waits for a semi-sync ACK", Duration::from_secs(10), written).await;
     topology.servers[0].crash().unwrap();
     for replica in &topology.servers[1..] {
         replica.query("START REPLICA IO_THREAD").await.unwrap();
     }
     waiting.unwrap();
-    assert!(told.await.unwrap().is_err(), "nobody was told that it is committed");
+    assert!(told.await.unwrap().is_err(), "the write must not be confirmed to the client");
     let old = replaced_and_back(scene, topology).await;
     let row = topology.servers[0].value("SELECT COUNT(*) FROM app.t WHERE id = 100").await.unwrap();
-    assert_eq!(row, "1", "it is there after the crash");
+    assert_eq!(row, "1", "the row must survive the crash");
     old
 }
 
@@ -217,7 +217,7 @@ async fn next_leader_tracks_a_running_clone_without_restarting_it() {
     again(&mut scene).await;
     let seen = supervised(&scene, &mut topology, &old, rejoined).await;
     assert!(seen.iter().all(|rebuild| rebuild["state"] != "Failed"), "{seen:#?}");
-    assert_eq!(discarded(&topology), 1, "never twice");
+    assert_eq!(discarded(&topology), 1, "the clone must not be repeated");
     converged(&scene, &topology).await;
 }
 
@@ -237,11 +237,15 @@ async fn interrupted_clone_requires_a_manual_rebuild() {
         found.is_some_and(|found| found["rebuild"]["state"] == "Failed" && found["rebuild"]["began"] != Value::Null)
     };
     supervised(&scene, &mut topology, &old, failed).await;
-    assert_eq!(topology.servers[0].value("SELECT @@gtid_executed").await.unwrap(), "", "its data is gone");
+    assert_eq!(
+        topology.servers[0].value("SELECT @@gtid_executed").await.unwrap(),
+        "",
+        "the interrupted clone discarded the data"
+    );
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert!(failed(&scene, &topology).await, "{}", scene.log_tail());
     let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_configuration";
-    assert_eq!(topology.servers[0].value(channels).await.unwrap(), "0", "nobody made it a replica");
+    assert_eq!(topology.servers[0].value(channels).await.unwrap(), "0", "the empty server must not become a replica");
     assert_eq!(discarded(&topology), 1);
 
     // Rebuild the server manually as the status instructs, with the other replica as the donor.
@@ -304,7 +308,10 @@ async fn server_with_possibly_confirmed_writes_is_not_rebuilt() {
     claim(&scene, "saved").await;
     scene.healthy("shop", &topology, &wish(&volume())).await;
     let old = super::quarantine::left_behind(&scene, &mut topology, 3).await;
-    let found = entry(&scene, &old, "told", |found| found["rebuild"]["message"] != Value::Null).await;
+    let found = entry(&scene, &old, "the status shows why the rebuild waits", |found| {
+        found["rebuild"]["message"] != Value::Null
+    })
+    .await;
     assert_eq!((&found["rebuild"]["state"], &found["rebuild"]["began"]), (&json!("Waiting"), &Value::Null), "{found}");
     let message = found["rebuild"]["message"].as_str().unwrap();
     let expected =

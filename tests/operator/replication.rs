@@ -99,7 +99,7 @@ async fn mysql_operations_change_replication_as_requested() {
             "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER <> 0";
         shop.server(3).value(text).await.unwrap() != "0"
     };
-    shop.scene.until("its applier stopped", stopped).await;
+    shop.scene.until("the applier thread stops", stopped).await;
     shop.done("skip", "SkipTransaction", 3, json!({})).await;
     shop.follows(3).await;
 
@@ -149,7 +149,11 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
     let told = checks.iter().find(|check| check["name"] == "TargetReplicates").unwrap()["detail"].as_str().unwrap();
     assert!(told.contains("would first be repointed"), "{told}");
     let sources = "SELECT CONCAT(HOST, ':', PORT) FROM performance_schema.replication_connection_configuration";
-    assert_eq!(shop.server(1).value(sources).await.unwrap(), shop.server(2).addr().to_string(), "nothing was touched");
+    assert_eq!(
+        shop.server(1).value(sources).await.unwrap(),
+        shop.server(2).addr().to_string(),
+        "the servers must be unchanged"
+    );
 
     let status = shop.scene.ask("MysqlSwitchover", "move", asked(false)).await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", shop.scene.log_tail());
@@ -193,7 +197,11 @@ async fn interrupted_reset_of_errant_transactions_is_resumed() {
     );
     shop.follows(1).await;
     assert_eq!(shop.extra(1).await, "");
-    assert_eq!(shop.server(1).value("SELECT COUNT(*) FROM app.seen").await.unwrap(), "5", "each row once, and its own");
+    assert_eq!(
+        shop.server(1).value("SELECT COUNT(*) FROM app.seen").await.unwrap(),
+        "5",
+        "expected each replicated row once, plus the errant rows"
+    );
 }
 
 /// Tests the operations that every server series supports.

@@ -47,7 +47,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
         let status = scene.cluster("shop").await.data["status"].clone();
         problems(&status, &primary).contains("failover.readOnlyPrimary is DetectOnly")
     };
-    scene.until("the reason is shown", told).await;
+    scene.until("the status shows the reason", told).await;
     assert!(scene.kubernetes.list("MysqlFailover").await.unwrap().is_empty());
 
     let wish = json!({
@@ -56,7 +56,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
     let (asked, at_us) = (Instant::now(), writers.mark("asked"));
     let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
-    println!("opened {} ms after it was asked for; {}", asked.elapsed().as_millis(), record["timings"]);
+    println!("writable {} ms after the spec change; {}", asked.elapsed().as_millis(), record["timings"]);
     assert_eq!((&record["oldPrimary"], &record["newPrimary"]), (&json!(primary), &json!(primary)), "{record}");
     scene.condition("shop", "Writable", "True", "Writable").await;
     scene.condition("shop", "Durable", "True", "SemiSync").await;
@@ -73,7 +73,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let history = writers.stop().await;
     let verdict = check(&config, topology.servers[0].addr(), &history).await.unwrap();
-    println!("acknowledged {}, lost {}", history.counts().0, verdict.lost.len());
+    println!("confirmed {}, lost {}", history.counts().0, verdict.lost.len());
     assert!(verdict.lost.is_empty(), "{verdict:?}");
 
     // The operator does this only once per cooldown period. A primary that becomes read-only again was either set so on
@@ -83,5 +83,5 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
         let status = scene.cluster("shop").await.data["status"].clone();
         problems(&status, &primary).contains("MysqlFailover shop-1 recently tried to make the primary writable")
     };
-    scene.until("the reason is shown", told).await;
+    scene.until("the status shows the reason", told).await;
 }

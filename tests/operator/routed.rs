@@ -35,8 +35,8 @@ async fn apply(scene: &Scene, topology: &Topology, names: &NameServer, proxy: Op
 /// Waits until the DNS name points to `host`, and prints the time elapsed since `since`.
 async fn leads(scene: &Scene, names: &NameServer, host: &str, since: Instant) {
     let wanted = format!("{NAME}. 1 A {host}");
-    scene.until(&format!("{NAME} leads to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
-    println!("{NAME} leads to {host} after {} ms", since.elapsed().as_millis());
+    scene.until(&format!("{NAME} points to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
+    println!("{NAME} points to {host} after {} ms", since.elapsed().as_millis());
 }
 
 #[tokio::test]
@@ -67,9 +67,10 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     let status = scene.switch_over("tonight").await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}");
     let new = status["to"].as_str().unwrap().to_owned();
-    for (writers, at_us, how) in [(&first, at_us, "was told"), (&second, at_other_us, "asks")] {
+    for (writers, at_us, how) in [(&first, at_us, "the operator updates"), (&second, at_other_us, "uses health checks")]
+    {
         let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(20)).await.expect(how);
-        println!("a proxy that {how}: written elsewhere after {} ms", (again - at_us) / 1000);
+        println!("a proxy that {how}: first write to the new primary after {} ms", (again - at_us) / 1000);
     }
     leads(&scene, &names, new.rsplit_once(':').unwrap().0, since).await;
     for writers in [&first, &second] {
@@ -96,7 +97,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
         assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
         let history = writers.stop().await;
         let lost = check(&config, &at, &history).await.unwrap().lost.len();
-        println!("acknowledged {}, lost {lost} with a primary that waited for no replica", history.counts().0);
+        println!("confirmed {}, lost {lost} with asynchronous replication", history.counts().0);
     }
 }
 
@@ -117,8 +118,11 @@ async fn clients_follow_the_primary_through_mysql_router() {
     assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
     let at_us = writers.mark("the primary dies");
     topology.servers[0].crash().unwrap();
-    let again = writers.written_elsewhere(&old.to_string(), at_us, Duration::from_secs(30)).await.expect("elsewhere");
-    println!("through a router: written elsewhere after {} ms", (again - at_us) / 1000);
+    let again = writers
+        .written_elsewhere(&old.to_string(), at_us, Duration::from_secs(30))
+        .await
+        .expect("a write to the new primary");
+    println!("through a router: first write to the new primary after {} ms", (again - at_us) / 1000);
 }
 
 /// The keys have the same layout as orchestrator's, so that existing consumers keep working.
@@ -142,14 +146,14 @@ async fn consul_keys_point_to_the_primary() {
         let parts = [("", to), ("/hostname", host), ("/port", port), ("/ipv4", host), ("/ipv6", "")];
         let tells = |(part, value): &(&str, &str)| consul.read(&format!("{key}{part}")).as_deref() == Some(*value);
         let since = Instant::now();
-        scene.until(&format!("{key} tells {to}"), async || parts.iter().all(tells)).await;
-        println!("{key} tells {to} after {} ms", since.elapsed().as_millis());
+        scene.until(&format!("{key} points to {to}"), async || parts.iter().all(tells)).await;
+        println!("{key} points to {to} after {} ms", since.elapsed().as_millis());
     };
     leads(&topology.servers[0].addr().to_string()).await;
     topology.servers[0].crash().unwrap();
     let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     leads(record["newPrimary"].as_str().unwrap()).await;
-    consul.write(&key, "somebody:3306").unwrap();
+    consul.write(&key, "other-host:3306").unwrap();
     leads(record["newPrimary"].as_str().unwrap()).await;
 }
 
@@ -192,7 +196,11 @@ async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     scene.kubernetes.apply("Secret", key).await.unwrap();
     let told = scene.condition("shop", "Stalled", "True", "DnsNotUpdated").await;
     assert!(told["message"].as_str().unwrap().contains(names.addr()), "{told}");
-    assert_eq!(scene.condition("shop", "FailoverReady", "True", "Ready").await["status"], "True", "none waits for it");
+    assert_eq!(
+        scene.condition("shop", "FailoverReady", "True", "Ready").await["status"],
+        "True",
+        "failover must not depend on DNS"
+    );
     let proxies = json!([{ "name": "edge", "haproxy": { "address": proxy.admin, "server": "told/other" } }]);
     let wish = json!({ "discovery": { "follow": false }, "routing": { "proxies": proxies } });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();

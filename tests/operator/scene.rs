@@ -169,7 +169,7 @@ impl Scene {
                 .iter()
                 .any(|phase| object.data["status"]["phase"] == *phase)
         };
-        let waited = self.kubernetes.wait(kind, name, "over", PATIENCE, ended).await;
+        let waited = self.kubernetes.wait(kind, name, "finished", PATIENCE, ended).await;
         waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())).data["status"].clone()
     }
 
@@ -186,7 +186,7 @@ impl Scene {
         let there =
             "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'epoch'";
         for server in topology.servers.iter().filter(|server| server.series().version().has_super_read_only()) {
-            self.until("ready for epochs", async || server.value(there).await.unwrap() == "1").await;
+            self.until("baton.epoch exists", async || server.value(there).await.unwrap() == "1").await;
         }
     }
 
@@ -227,14 +227,14 @@ impl Scene {
                 return assert!(written.abs() < 0.5, "{written} writes\n{}", self.log_tail());
             }
         }
-        panic!("looks fail all the time\n{}", self.log_tail());
+        panic!("probes failed during every attempt\n{}", self.log_tail());
     }
 
     /// Waits until `holds` returns true.
     pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let started = Instant::now();
         while !holds().await {
-            assert!(started.elapsed() < PATIENCE, "not {what}\n{}", self.log_tail());
+            assert!(started.elapsed() < PATIENCE, "timed out waiting for: {what}\n{}", self.log_tail());
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }

@@ -117,7 +117,11 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
     baton.operator.signal(Signal::Terminate).unwrap();
     assert_eq!(baton.operator.ended(PATIENCE).await, Some(0));
     baton.restart();
-    baton.until("contested after the restart", PATIENCE, async || baton.log().contains("points to a server of")).await;
+    baton
+        .until("the route conflict is logged after the restart", PATIENCE, async || {
+            baton.log().contains("points to a server of")
+        })
+        .await;
     assert!(points_to(&proxy, &old), "B keeps its route");
 
     let started = Instant::now();

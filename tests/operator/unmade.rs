@@ -28,7 +28,7 @@ async fn no_room(scene: &Scene, what: &str) {
     let kubectl = |args: &[&str]| run("kubectl", &[&["-n", scene.namespace()][..], args].concat()).unwrap();
     kubectl(&["create", "quota", "none", &format!("--hard={what}=0")]);
     let holds = async || !kubectl(&["get", "quota", "none", "-o", "jsonpath={.status.hard}"]).trim().is_empty();
-    scene.until("the quota holds", holds).await;
+    scene.until("the quota is active", holds).await;
 }
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn hook_rejected_by_quota_is_reported_and_does_not_block_failover() {
     let scene = with_hooks("quota", &topology, &hooks).await;
     no_room(&scene, "count/jobs.batch").await;
     topology.servers[0].crash().unwrap();
-    let record = scene.record("shop-1", "hooks ended", over).await;
+    let record = scene.record("shop-1", "finished running its hooks", over).await;
     assert_eq!(record["phase"], "Succeeded", "{record:#}");
     assert!(all_say(&record, "exceeded quota: none"), "{record:#}");
 }
@@ -59,7 +59,7 @@ async fn veto_hook_reports_why_its_pod_cannot_be_created() {
         let record = scene.record("drill", "Refused", |status| status["phase"] == "Refused").await;
         record["hooks"].to_string().contains("exceeded quota: none")
     };
-    scene.until("told why", told).await;
+    scene.until("the hook's status shows the quota error", told).await;
 }
 
 /// Part of the API server's error for creating an object in a namespace that is being deleted.
@@ -105,7 +105,8 @@ async fn terminating_namespace_fails_veto_hooks_and_prevents_new_failovers() {
     delete_namespace(&scene).await;
     let told = |object: &DynamicObject| ran(&object.data["status"]).len() == 2 && over(&object.data["status"]);
     let bound = Duration::from_secs(40);
-    let asked = scene.kubernetes.wait("MysqlSwitchover", "tonight", "refused, and told", bound, told).await;
+    let asked =
+        scene.kubernetes.wait("MysqlSwitchover", "tonight", "refused, with both hooks finished", bound, told).await;
     let status = asked.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail())).data["status"].clone();
     assert_eq!(status["phase"], "Refused", "{status:#}");
     let why = status["message"].as_str().unwrap();
@@ -117,7 +118,11 @@ async fn terminating_namespace_fails_veto_hooks_and_prevents_new_failovers() {
     let found = scene.condition("shop", "FailoverReady", "False", "RecordForbidden").await;
     assert!(found["message"].as_str().unwrap().contains(TERMINATED), "{found:#}");
     assert_eq!(scene.kubernetes.list("MysqlFailover").await.unwrap().len(), 0);
-    assert_eq!(topology.servers[1].value("SELECT @@global.read_only").await.unwrap(), "1", "nothing is half done");
+    assert_eq!(
+        topology.servers[1].value("SELECT @@global.read_only").await.unwrap(),
+        "1",
+        "the replica must stay read-only"
+    );
     end_namespace(&scene);
 }
 
@@ -132,7 +137,7 @@ async fn requested_failover_completes_without_hooks_in_terminating_namespace() {
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     delete_namespace(&scene).await;
     again(&mut scene).await;
-    let record = scene.record("drill", "hooks ended", over).await;
+    let record = scene.record("drill", "finished running its hooks", over).await;
     assert_eq!((&record["phase"], ran(&record).len()), (&json!("Succeeded"), 2), "{record:#}");
     assert!(all_say(&record, TERMINATED), "{record:#}");
     assert_eq!(topology.servers[1].value("SELECT @@global.read_only").await.unwrap(), "0");

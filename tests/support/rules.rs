@@ -43,7 +43,7 @@ fn misfits(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
     let within = |size: f64, least: &str, most: &str| {
         limit(least).is_none_or(|least| size >= least) && limit(most).is_none_or(|most| size <= most)
     };
-    #[expect(clippy::cast_precision_loss, reason = "nothing here is that long")]
+    #[expect(clippy::cast_precision_loss, reason = "lengths are far below 2^53")]
     let length = |length: usize| length as f64;
     let fits = match value {
         Value::Null => false,
@@ -79,7 +79,7 @@ fn misfits(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
                 match known.and_then(|known| known.get(name)).or(schema.get("additionalProperties")) {
                     Some(schema) => misfits(schema, field, &path, found),
                     None if open || COMMON.iter().any(|common| path == format!(".{common}")) => {}
-                    None => found.push(format!("{path} is no field")),
+                    None => found.push(format!("{path} is an unknown field")),
                 }
             }
             let required = schema.get("required").and_then(Value::as_array).into_iter().flatten();

@@ -1,4 +1,4 @@
-# Everything this version serves, at other values than the defaults.
+# Every supported field, with non-default values.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,4 +1,4 @@
-# As Baton makes one.
+# An automatic failover, as Baton creates it.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

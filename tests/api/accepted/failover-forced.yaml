@@ -1,4 +1,4 @@
-# As a person makes one.
+# A forced failover, as a user creates it.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFailover
 metadata:

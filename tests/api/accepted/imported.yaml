@@ -1,4 +1,4 @@
-# What `baton import` makes of the files in tests/import.
+# Output of `baton import` for the files in tests/import.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,4 +1,4 @@
-# A replica is moved, replicas go to the primary, old binary logs are removed, one is ended, a replica lags behind.
+# Relocates one replica and several replicas, purges and flushes binary logs, and delays a replica.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlOperation
 metadata:

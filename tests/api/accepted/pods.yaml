@@ -1,4 +1,4 @@
-# Servers that are pods, whoever made them, with a Service for writing.
+# Servers selected as pods, with a primary Service.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,4 +1,4 @@
-# What is registered of a cluster while it runs.
+# Runtime registrations of a cluster.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlRegistration
 metadata:

@@ -1,4 +1,4 @@
-# The least that can be said: everything else has a default.
+# Only the required fields; all others have defaults.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,4 +1,4 @@
-# As a person makes one, and with everything that can be said.
+# A typical switchover, and one that sets every field.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlSwitchover
 metadata:

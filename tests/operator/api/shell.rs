@@ -160,7 +160,7 @@ async fn routing_maintains_service_and_endpoint_slice() {
         }
     };
     // The garbage collector only learns about a new kind at its next discovery, which runs every 30 s.
-    timeout(Duration::from_secs(200), collected).await.expect("the Service goes with its cluster");
+    timeout(Duration::from_secs(200), collected).await.expect("the Service must be deleted with its MysqlCluster");
     place.end().await;
 }
 
@@ -171,7 +171,7 @@ async fn readers_are_led(place: &Place, uid: &str) {
     let to = BTreeSet::from(["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307"].map(addr));
     let leaving = BTreeSet::from([addr("10.0.0.3:3306")]);
     assert!(readers.lead(&wish, &to, &leaving).await.unwrap());
-    assert!(!readers.lead(&wish, &to, &leaving).await.unwrap(), "nothing is written again");
+    assert!(!readers.lead(&wish, &to, &leaving).await.unwrap(), "an unchanged EndpointSlice must not be rewritten");
     assert!(readers.lead(&wish, &BTreeSet::new(), &leaving).await.unwrap());
     let labels = kube::api::ListParams::default().labels("mysql.baton.dev/role=replica");
     assert_eq!(place.api::<EndpointSlice>().list(&labels).await.unwrap().items, []);
@@ -204,7 +204,7 @@ async fn unchanged_status_is_not_rewritten() {
 }
 
 async fn next(changes: &mut mpsc::Receiver<ClusterChange>) -> Change {
-    timeout(Duration::from_secs(10), changes.recv()).await.expect("within 10 s").unwrap().what
+    timeout(Duration::from_secs(10), changes.recv()).await.expect("a change within 10 s").unwrap().what
 }
 
 fn pod(name: &str) -> Pod {
@@ -232,17 +232,23 @@ async fn the_controller_follows_objects_pods_and_secrets() {
     }))
     .unwrap();
     place.api::<Secret>().create(&PostParams::default(), &secret).await.unwrap();
-    let Change::Desired(desired) = next(&mut changes).await else { panic!("served with its secret") };
+    let Change::Desired(desired) = next(&mut changes).await else {
+        panic!("expected a desired state after the Secret was created")
+    };
     assert!(desired.policy.servers.is_empty());
     let pods: Api<Pod> = place.api();
     pods.create(&PostParams::default(), &pod("a")).await.unwrap();
     let status = json!({ "status": { "podIP": "10.0.0.1", "podIPs": [{ "ip": "10.0.0.1" }], "phase": "Running" } });
     pods.patch_status("a", &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
-    let Change::Desired(desired) = next(&mut changes).await else { panic!("served with its pod") };
+    let Change::Desired(desired) = next(&mut changes).await else {
+        panic!("expected a desired state after the pod was created")
+    };
     assert_eq!(desired.policy.servers.keys().collect::<Vec<_>>(), [&addr("10.0.0.1:3306")]);
     pods.delete("a", &DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() }).await.unwrap();
     loop {
-        let Change::Desired(desired) = next(&mut changes).await else { panic!("served without its pod") };
+        let Change::Desired(desired) = next(&mut changes).await else {
+            panic!("expected a desired state after the pod was deleted")
+        };
         match desired.policy.servers.is_empty() {
             true => break,
             // While the pod is terminating, its server is marked as leaving, so that new clients are routed elsewhere.
@@ -285,7 +291,7 @@ async fn token_grants_the_permissions_of_its_service_account() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(10), bound).await.expect("she may read here");
+    timeout(Duration::from_secs(10), bound).await.expect("the RoleBinding must grant read access");
     assert!(!may(&here, CHANGING).await && !may(&[], READING).await);
     place.end().await;
 }

@@ -127,7 +127,7 @@ impl Installation {
     pub async fn until(&self, what: &str, bound: Duration, holds: impl AsyncFn() -> bool) {
         let started = Instant::now();
         while !holds().await {
-            assert!(started.elapsed() < bound, "not {what}\n{}", self.log_tail());
+            assert!(started.elapsed() < bound, "timed out waiting for: {what}\n{}", self.log_tail());
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
