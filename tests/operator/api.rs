@@ -1,8 +1,8 @@
 //! Tests the CRDs, the admission policies and the Kubernetes adapters against a real API server.
 
+mod adapters;
 mod admission;
 mod cel;
 mod setup;
-mod shell;
 #[path = "../support/examples.rs"]
 mod support;

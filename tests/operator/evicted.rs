@@ -20,7 +20,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, PATIENCE, Scene};
+use super::fixture::{API_SERVER, Fixture, TIMEOUT};
 
 /// Name of the Service for reads.
 const READERS: &str = "shop-replicas";
@@ -28,30 +28,30 @@ const READERS: &str = "shop-replicas";
 /// finalizers.
 const NODE: &str = "shop-node";
 
-async fn node(scene: &Scene) {
+async fn node(fixture: &Fixture) {
     let node =
         json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": NODE }, "spec": { "unschedulable": true } });
-    let nodes: Api<Node> = Api::all(scene.kubernetes.client().clone());
+    let nodes: Api<Node> = Api::all(fixture.kubernetes.client().clone());
     nodes.patch(NODE, &PatchParams::apply("test").force(), &Patch::Apply(node)).await.unwrap();
 }
 
 /// Creates a pod object with a server's IP address. Nothing runs the pod. A finalizer stands in for a `preStop` hook
 /// that waits.
-async fn pod(scene: &Scene, name: &str, ip: &str) {
+async fn pod(fixture: &Fixture, name: &str, ip: &str) {
     let labels = json!({ "app": "shop", "mysql.baton.dev/on-deletion": "SwitchOver" });
     let metadata = json!({ "name": name, "labels": labels, "finalizers": ["example.com/waits"] });
     let spec = json!({ "nodeName": NODE, "containers": [{ "name": "mysql", "image": "none" }] });
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
-    scene.kubernetes.apply("Pod", pod).await.unwrap();
+    fixture.kubernetes.apply("Pod", pod).await.unwrap();
     let status = json!({ "status": { "podIP": ip, "podIPs": [{ "ip": ip }], "phase": "Running" } }).to_string();
     let args =
-        ["-n", scene.namespace(), "patch", "pod", name, "--subresource", "status", "--type", "merge", "-p", &status];
+        ["-n", fixture.namespace(), "patch", "pod", name, "--subresource", "status", "--type", "merge", "-p", &status];
     run("kubectl", &args).unwrap();
 }
 
 /// Waits until the replica Service points to exactly these servers. The flag marks a server whose pod is terminating,
 /// which gets new clients only if no other endpoint is ready.
-async fn are_read(scene: &Scene, servers: &[(&Server, bool)]) {
+async fn are_read(fixture: &Fixture, servers: &[(&Server, bool)]) {
     let endpoint = |(server, leaving): &(&Server, bool)| {
         let conditions = json!({ "ready": !leaving, "serving": true, "terminating": leaving });
         (server.addr().host().to_owned(), conditions)
@@ -59,19 +59,19 @@ async fn are_read(scene: &Scene, servers: &[(&Server, bool)]) {
     let wanted: BTreeMap<_, _> = servers.iter().map(endpoint).collect();
     let started = Instant::now();
     loop {
-        let found = endpoints(scene).await;
+        let found = endpoints(fixture).await;
         if found == wanted {
             return;
         }
-        assert!(started.elapsed() < PATIENCE, "read from {found:?}, not {wanted:?}\n{}", scene.log_tail());
+        assert!(started.elapsed() < TIMEOUT, "read from {found:?}, not {wanted:?}\n{}", fixture.log_tail());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// Returns the endpoints of the replica Service with their conditions.
-async fn endpoints(scene: &Scene) -> BTreeMap<String, Value> {
+async fn endpoints(fixture: &Fixture) -> BTreeMap<String, Value> {
     let mut found = BTreeMap::new();
-    for slice in scene.kubernetes.list("EndpointSlice").await.unwrap() {
+    for slice in fixture.kubernetes.list("EndpointSlice").await.unwrap() {
         let service = slice.metadata.labels.as_ref().and_then(|labels| labels.get("kubernetes.io/service-name"));
         for endpoint in slice.data["endpoints"].as_array().into_iter().flatten() {
             assert_eq!(service.map(String::as_str), Some(READERS), "{slice:?}");
@@ -84,7 +84,7 @@ async fn endpoints(scene: &Scene) -> BTreeMap<String, Value> {
 
 #[tokio::test]
 async fn pod_deletion_triggers_switchover_and_reads_go_to_healthy_replicas() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let options = Options {
         durable: false,
         place: Place::Network,
@@ -93,42 +93,42 @@ async fn pod_deletion_triggers_switchover_and_reads_go_to_healthy_replicas() {
         ..Options::new(Series::Mysql97, 2)
     };
     let topology = Topology::start(&options).await.unwrap();
-    let scene = Scene::new("evicted").await;
-    node(&scene).await;
+    let fixture = Fixture::new("evicted").await;
+    node(&fixture).await;
     for (index, server) in topology.servers.iter().enumerate() {
-        pod(&scene, &format!("shop-{index}"), server.addr().host()).await;
+        pod(&fixture, &format!("shop-{index}"), server.addr().host()).await;
     }
     let spec = json!({ "podSelector": { "matchLabels": { "app": "shop" } }, "credentials": { "secretName": "accounts" },
         "routing": { "replicaService": READERS } });
     let cluster = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "metadata": { "name": "shop" }, "spec": spec });
-    scene.kubernetes.apply("MysqlCluster", cluster).await.unwrap();
-    scene.condition("shop", "FailoverReady", "True", "Ready").await;
+    fixture.kubernetes.apply("MysqlCluster", cluster).await.unwrap();
+    fixture.condition("shop", "FailoverReady", "True", "Ready").await;
 
     let [first, second, third] = [0, 1, 2].map(|index| &topology.servers[index]);
-    are_read(&scene, &[(second, false), (third, false)]).await;
+    are_read(&fixture, &[(second, false), (third, false)]).await;
     third.query("STOP REPLICA").await.unwrap();
-    are_read(&scene, &[(second, false)]).await;
+    are_read(&fixture, &[(second, false)]).await;
     third.query("START REPLICA").await.unwrap();
-    are_read(&scene, &[(second, false), (third, false)]).await;
+    are_read(&fixture, &[(second, false), (third, false)]).await;
 
-    run("kubectl", &["-n", scene.namespace(), "delete", "pod", "shop-0", "--wait=false"]).unwrap();
+    run("kubectl", &["-n", fixture.namespace(), "delete", "pod", "shop-0", "--wait=false"]).unwrap();
     let over = |object: &DynamicObject| object.data["status"]["phase"] == "Succeeded";
     let bound = Duration::from_secs(40);
     let uid =
-        run("kubectl", &["-n", scene.namespace(), "get", "pod", "shop-0", "-o", "jsonpath={.metadata.uid}"]).unwrap();
+        run("kubectl", &["-n", fixture.namespace(), "get", "pod", "shop-0", "-o", "jsonpath={.metadata.uid}"]).unwrap();
     let name = format!("shop-deletion-{}", &uid[..8]);
-    let waited = scene.kubernetes.wait("MysqlSwitchover", &name, "finished", bound, over).await;
-    let status = waited.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail())).data["status"].clone();
+    let waited = fixture.kubernetes.wait("MysqlSwitchover", &name, "finished", bound, over).await;
+    let status = waited.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail())).data["status"].clone();
     assert_eq!(status["from"], json!(first.addr().to_string()), "{status:#}");
     assert_eq!(first.value("SELECT @@global.super_read_only").await.unwrap(), "1");
 
     let record = status["record"].as_str().unwrap();
-    scene.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
     let other = if status["to"] == second.addr().to_string() { third } else { second };
-    are_read(&scene, &[(first, true), (other, false)]).await;
+    are_read(&fixture, &[(first, true), (other, false)]).await;
     // An errant transaction quarantines the replica, which removes it from the Service.
     for statement in ["SET GLOBAL super_read_only = OFF", "CREATE DATABASE stray", "SET GLOBAL super_read_only = ON"] {
         other.query(statement).await.unwrap();
     }
-    are_read(&scene, &[(first, true)]).await;
+    are_read(&fixture, &[(first, true)]).await;
 }

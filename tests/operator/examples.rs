@@ -12,7 +12,7 @@ use baton::testing::{folder::Folder, kubernetes::Kubernetes, process::run};
 use regex::Regex;
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, root};
+use super::fixture::{API_SERVER, root};
 
 const CLUSTER: &str = "apiVersion: mysql.baton.dev/v1alpha1\nkind: MysqlCluster\nmetadata: {name: shop}\nspec:\n";
 const FLEET: &str = "apiVersion: mysql.baton.dev/v1alpha1\nkind: MysqlFleet\nmetadata: {name: all}\nspec:\n";
@@ -181,7 +181,7 @@ fn assert_all_applied(results: &[(String, Result<(), String>)], at_least: usize)
 
 #[tokio::test]
 async fn every_example_in_the_documentation_applies_as_printed() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let kubectl = Kubectl::new("pages").await;
     let block = regex(r"(?ms)^ *```(\w*)\n(.*?)^ *```$");
     let here_document = regex(r"(?ms)kubectl [^\n]*\b(apply|create) [^\n]*<<'?\w+'?\n(.*?)^(?:EOF|END)$");
@@ -205,7 +205,7 @@ async fn every_example_in_the_documentation_applies_as_printed() {
 
 #[tokio::test]
 async fn every_file_in_manifests_applies() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let kubectl = Kubectl::new("files").await;
     let definitions = kubectl.define_foreign_kinds();
     let mut results = Vec::new();
@@ -229,7 +229,7 @@ async fn every_file_in_manifests_applies() {
 
 #[tokio::test]
 async fn yaml_safe_spellings_apply_and_an_invalid_duration_is_explained() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let kubectl = Kubectl::new("words").await;
     let hook =
         |key: &str| format!("hooks: [{{name: notify, {key}: [PostFailover], http: {{url: 'http://192.0.2.50/'}}}}]");

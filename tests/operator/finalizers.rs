@@ -7,34 +7,34 @@ use baton::testing::{
 };
 use serde_json::json;
 
-use super::scene::{API_SERVER, PATIENCE, Scene, servers_of};
+use super::fixture::{API_SERVER, Fixture, TIMEOUT, servers_of};
 
 const CLUSTER: (&str, &str) = ("MysqlCluster", "shop");
 const RECORD: (&str, &str) = ("MysqlFailover", "shop-1");
 
 /// Kills the primary, and deletes `objects` while the operator is frozen with a receiver stopped.
-async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Scene, Topology) {
+async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Fixture, Topology) {
     let mut topology = servers_of(Series::Mysql57, 2, &[]).await;
-    let mut scene = Scene::new(name).await;
-    scene.healthy("shop", &topology, &json!({})).await;
-    assert_eq!(scene.cluster("shop").await.metadata.finalizers, None, "an idle cluster has no finalizer");
-    scene.will_strike("STOP after:StopReceiver");
+    let mut fixture = Fixture::new(name).await;
+    fixture.healthy("shop", &topology, &json!({})).await;
+    assert_eq!(fixture.cluster("shop").await.metadata.finalizers, None, "an idle cluster has no finalizer");
+    fixture.arm_failpoint("STOP after:StopReceiver");
     topology.servers[0].crash().unwrap();
-    scene.until("frozen", async || scene.has_struck() && is_frozen(&scene)).await;
+    fixture.until("frozen", async || fixture.failpoint_fired() && is_frozen(&fixture)).await;
     for (kind, name) in objects {
-        scene.kubernetes.delete(kind, name).await.unwrap();
-        let object = scene.kubernetes.get(kind, name).await.unwrap();
+        fixture.kubernetes.delete(kind, name).await.unwrap();
+        let object = fixture.kubernetes.get(kind, name).await.unwrap();
         assert!(object.is_some_and(|object| object.metadata.deletion_timestamp.is_some()), "{kind} must stay");
     }
-    scene.operator.signal(Signal::Continue).unwrap();
+    fixture.operator.signal(Signal::Continue).unwrap();
     for (kind, name) in objects {
-        scene.until("deleted", async || scene.kubernetes.get(kind, name).await.unwrap().is_none()).await;
+        fixture.until("deleted", async || fixture.kubernetes.get(kind, name).await.unwrap().is_none()).await;
     }
-    (scene, topology)
+    (fixture, topology)
 }
 
-fn is_frozen(scene: &Scene) -> bool {
-    std::fs::read_to_string(format!("/proc/{}/status", scene.operator.pid())).unwrap().contains("State:\tT")
+fn is_frozen(fixture: &Fixture) -> bool {
+    std::fs::read_to_string(format!("/proc/{}/status", fixture.operator.pid())).unwrap().contains("State:\tT")
 }
 
 /// Asserts that one replica is the primary and that the other one replicates from it.
@@ -45,21 +45,21 @@ async fn assert_recovered(topology: &Topology) {
     }
     primary.query("CREATE DATABASE after_failover").await.unwrap();
     let replicated = async || Ok(!replica.query("SHOW DATABASES LIKE 'after_failover'").await?.is_empty());
-    eventually("the replica follows the new primary", PATIENCE, replicated).await.unwrap();
+    eventually("the replica follows the new primary", TIMEOUT, replicated).await.unwrap();
 }
 
 #[tokio::test]
 async fn failover_finishes_before_its_cluster_and_record_are_deleted() {
-    let _calm = API_SERVER.read().await;
-    let (_scene, topology) = delete_during_failover("prune-cluster", &[CLUSTER, RECORD]).await;
+    let _shared = API_SERVER.read().await;
+    let (_fixture, topology) = delete_during_failover("prune-cluster", &[CLUSTER, RECORD]).await;
     assert_recovered(&topology).await;
 }
 
 #[tokio::test]
 async fn failover_finishes_before_its_record_is_deleted_and_leaves_no_finalizer() {
-    let _calm = API_SERVER.read().await;
-    let (scene, topology) = delete_during_failover("prune-record", &[RECORD]).await;
+    let _shared = API_SERVER.read().await;
+    let (fixture, topology) = delete_during_failover("prune-record", &[RECORD]).await;
     assert_recovered(&topology).await;
-    scene.until("released", async || scene.cluster("shop").await.metadata.finalizers.is_none()).await;
-    assert_eq!(scene.cluster("shop").await.data["status"]["epoch"], 1, "there is no second failover");
+    fixture.until("released", async || fixture.cluster("shop").await.metadata.finalizers.is_none()).await;
+    assert_eq!(fixture.cluster("shop").await.data["status"]["epoch"], 1, "there is no second failover");
 }

@@ -2,6 +2,7 @@
 //! locks, scheduled events and unusual settings.
 
 mod channels;
+mod combined;
 mod credentials;
 mod data;
 mod harmless;
@@ -10,4 +11,3 @@ mod reports;
 mod restarts;
 mod site;
 mod topology;
-mod untidy;

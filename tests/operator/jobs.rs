@@ -12,7 +12,7 @@ use baton::testing::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::scene::{API_SERVER, Scene, servers};
+use super::fixture::{API_SERVER, Fixture, servers};
 
 /// Operator arguments that enable Jobs. The image is never pulled, because there is no node.
 const WITH_JOBS: &[&str] = &["--job-image", "localhost/baton:test"];
@@ -29,14 +29,14 @@ struct Lost {
 
 impl Lost {
     /// Starts a cluster with `executor` as its `failover.executor`, puts it under load and kills its primary.
-    async fn primary_of(scene: &Scene, name: &str, executor: &str) -> Self {
+    async fn primary_of(fixture: &Fixture, name: &str, executor: &str) -> Self {
         let mut topology = servers(2, &[]).await;
-        let wish = json!({
+        let spec = json!({
             "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 },
             "failover": { "executor": executor },
         });
-        scene.healthy(name, &topology, &wish).await;
-        scene.condition(name, "Durable", "True", "SemiSync").await;
+        fixture.healthy(name, &topology, &spec).await;
+        fixture.condition(name, "Durable", "True", "SemiSync").await;
         let config =
             Config { writers: 4, rate: 25, read_timeout: Duration::from_secs(3), ..Config::new(topology.addresses()) };
         let writers = Writers::start(config.clone()).await.unwrap();
@@ -50,28 +50,28 @@ impl Lost {
         format!("{}-1", self.name)
     }
 
-    async fn succeeds(&self, scene: &Scene) -> Value {
-        scene.record(&self.record(), "Succeeded", |status| status["phase"] == "Succeeded").await
+    async fn succeeds(&self, fixture: &Fixture) -> Value {
+        fixture.record(&self.record(), "Succeeded", |status| status["phase"] == "Succeeded").await
     }
 
     /// Checks that exactly one failover succeeded, no confirmed write was lost, and only the new primary is writable.
     /// Returns the record and the servers. The caller must keep the servers alive, because stopping them would
     /// immediately trigger another failover.
-    async fn ended_well(self, scene: &Scene) -> (Value, Topology) {
-        let record = self.succeeds(scene).await;
+    async fn ended_well(self, fixture: &Fixture) -> (Value, Topology) {
+        let record = self.succeeds(fixture).await;
         sleep(Duration::from_millis(500)).await;
         let history = self.writers.stop().await;
         let new = record["newPrimary"].as_str().unwrap().to_owned();
         let new = self.topology.servers.iter().find(|server| server.addr().to_string() == new).unwrap();
         let verdict = check(&self.config, new.addr(), &history).await.unwrap();
         println!("{}: confirmed {}, lost {}", self.name, history.counts().0, verdict.lost.len());
-        assert!(verdict.lost.is_empty(), "{verdict:?}\n{}", scene.log_tail());
+        assert!(verdict.lost.is_empty(), "{verdict:?}\n{}", fixture.log_tail());
         assert_eq!(record["lost"]["known"], "None", "{record:#}");
         for server in &self.topology.servers[1..] {
             let writable = server.value("SELECT NOT @@global.read_only").await.unwrap();
             assert_eq!(writable == "1", server.addr() == new.addr(), "{}", server.addr());
         }
-        let records = scene.kubernetes.list("MysqlFailover").await.unwrap();
+        let records = fixture.kubernetes.list("MysqlFailover").await.unwrap();
         let of_cluster = records.iter().filter(|record| record.data["spec"]["clusterName"] == self.name.as_str());
         assert_eq!(of_cluster.count(), 1, "exactly one failover, regardless of the executor");
         (record, self.topology)
@@ -88,8 +88,8 @@ fn done(record: &Value, step: &str) -> usize {
     steps.iter().filter(|taken| taken["step"] == step && taken["outcome"] == "Done").count()
 }
 
-async fn next(jobs: &mut JobRunner, scene: &Scene) -> String {
-    jobs.next(CREATED).await.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail()))
+async fn next(jobs: &mut JobRunner, fixture: &Fixture) -> String {
+    jobs.next(CREATED).await.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail()))
 }
 
 async fn exit_code(jobs: &mut JobRunner, job: &str) -> Option<i32> {
@@ -98,13 +98,13 @@ async fn exit_code(jobs: &mut JobRunner, job: &str) -> Option<i32> {
 
 #[tokio::test]
 async fn job_executes_a_failover_under_load() {
-    let _calm = API_SERVER.read().await;
-    let scene = Scene::with("job", WITH_JOBS).await;
-    let rights = format!("KUBECONFIG={}", scene.rights_of_jobs());
-    let mut jobs = scene.jobs().with(&[&rights]);
-    let lost = Lost::primary_of(&scene, "shop", "Job").await;
-    let job = next(&mut jobs, &scene).await;
-    let (record, _servers) = lost.ended_well(&scene).await;
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::with("job", WITH_JOBS).await;
+    let rights = format!("KUBECONFIG={}", fixture.job_kubeconfig());
+    let mut jobs = fixture.jobs().with(&[&rights]);
+    let lost = Lost::primary_of(&fixture, "shop", "Job").await;
+    let job = next(&mut jobs, &fixture).await;
+    let (record, _servers) = lost.ended_well(&fixture).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0), "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
     assert_eq!((text(&record, "/job/name"), text(&record, "/job/message")), (job.as_str(), ""));
@@ -125,22 +125,22 @@ async fn job_executes_a_failover_under_load() {
 
 #[tokio::test]
 async fn operator_resumes_failover_of_a_crashed_job() {
-    let _calm = API_SERVER.read().await;
-    let scene = Scene::with("job-dies", WITH_JOBS).await;
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::with("job-dies", WITH_JOBS).await;
     for (name, point) in
         [("early", "KILL before:StopReceiver"), ("claim", "KILL after:Claim"), ("open", "KILL after:Unfence")]
     {
-        let strike = scene.strike(point);
-        let mut jobs = scene.jobs().with(&[&strike]);
-        let lost = Lost::primary_of(&scene, name, "Job").await;
+        let failpoint = fixture.failpoint(point);
+        let mut jobs = fixture.jobs().with(&[&failpoint]);
+        let lost = Lost::primary_of(&fixture, name, "Job").await;
         // Skip the finished Jobs of earlier clusters.
         let job = loop {
-            let job = next(&mut jobs, &scene).await;
+            let job = next(&mut jobs, &fixture).await;
             if job.starts_with(name) {
                 break job;
             }
         };
-        let (record, _servers) = lost.ended_well(&scene).await;
+        let (record, _servers) = lost.ended_well(&fixture).await;
         assert_eq!(exit_code(&mut jobs, &job).await, None, "{point}: {}", jobs.log(&job));
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
         let message = format!("Job {job} did not renew its executor lease within 6000 ms");
@@ -151,45 +151,45 @@ async fn operator_resumes_failover_of_a_crashed_job() {
 
 #[tokio::test]
 async fn frozen_job_changes_nothing_when_it_resumes() {
-    let _calm = API_SERVER.read().await;
-    let scene = Scene::with("job-freezes", WITH_JOBS).await;
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::with("job-freezes", WITH_JOBS).await;
     for (name, point) in [("fenced", "STOP after:StopReceiver"), ("opens", "STOP before:Unfence")] {
-        let strike = scene.strike(point);
-        let mut jobs = scene.jobs().with(&[&strike]);
-        let lost = Lost::primary_of(&scene, name, "Job").await;
+        let failpoint = fixture.failpoint(point);
+        let mut jobs = fixture.jobs().with(&[&failpoint]);
+        let lost = Lost::primary_of(&fixture, name, "Job").await;
         let job = loop {
-            let job = next(&mut jobs, &scene).await;
+            let job = next(&mut jobs, &fixture).await;
             if job.starts_with(name) {
                 break job;
             }
         };
-        let record = lost.succeeds(&scene).await;
+        let record = lost.succeeds(&fixture).await;
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
         assert!(text(&record, "/job/message").contains("did not renew its executor lease"), "{point}");
         assert!(jobs.process(&job).unwrap().is_running(), "{point}: the frozen Job must still exist");
         jobs.signal(&job, Signal::Continue).unwrap();
         assert_eq!(exit_code(&mut jobs, &job).await, Some(3), "{point}: {}", jobs.log(&job));
-        let (after, _servers) = lost.ended_well(&scene).await;
+        let (after, _servers) = lost.ended_well(&fixture).await;
         assert_eq!((&after["executor"], &after["newPrimary"]), (&record["executor"], &record["newPrimary"]), "{point}");
     }
 }
 
 #[tokio::test]
 async fn operator_executes_failover_if_job_never_starts() {
-    let _calm = API_SERVER.read().await;
-    let scene = Scene::with("job-missing", WITH_JOBS).await;
-    let lost = Lost::primary_of(&scene, "shop", "Job").await;
-    let (record, _servers) = lost.ended_well(&scene).await;
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::with("job-missing", WITH_JOBS).await;
+    let lost = Lost::primary_of(&fixture, "shop", "Job").await;
+    let (record, _servers) = lost.ended_well(&fixture).await;
     assert!(text(&record, "/job/message").ends_with("did not start the recovery within 10000 ms"), "{record:#}");
     assert!(text(&record, "/executor").starts_with("operator-0"));
-    let told = async || {
-        let events = scene.kubernetes.list("Event").await.unwrap();
+    let has_event = async || {
+        let events = fixture.kubernetes.list("Event").await.unwrap();
         events.iter().any(|event| event.data["reason"] == "JobReplaced")
     };
-    scene.until("a JobReplaced Event", told).await;
+    fixture.until("a JobReplaced Event", has_event).await;
     // A Job that starts only now must find nothing to do.
-    let mut jobs = scene.jobs();
-    let job = next(&mut jobs, &scene).await;
+    let mut jobs = fixture.jobs();
+    let job = next(&mut jobs, &fixture).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0));
     for text in ["this Job has no failover to execute", "MysqlFailover shop-1 has already finished in phase Succeeded"]
     {
@@ -199,24 +199,24 @@ async fn operator_executes_failover_if_job_never_starts() {
 
 #[tokio::test]
 async fn job_completes_a_failover_that_the_operator_started() {
-    let _calm = API_SERVER.read().await;
-    let scene = Scene::with("job-completes", WITH_JOBS).await;
-    let rights = format!("KUBECONFIG={}", scene.rights_of_jobs());
-    let mut jobs = scene.jobs().with(&[&rights]);
-    let lost = Lost::primary_of(&scene, "shop", "Operator").await;
-    let job = next(&mut jobs, &scene).await;
-    let (record, _servers) = lost.ended_well(&scene).await;
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::with("job-completes", WITH_JOBS).await;
+    let rights = format!("KUBECONFIG={}", fixture.job_kubeconfig());
+    let mut jobs = fixture.jobs().with(&[&rights]);
+    let lost = Lost::primary_of(&fixture, "shop", "Operator").await;
+    let job = next(&mut jobs, &fixture).await;
+    let (record, _servers) = lost.ended_well(&fixture).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0), "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
     assert_eq!(done(&record, "Unfence"), 1, "{record:#}");
-    assert!(scene.logged("delegated the recovery to a Job", "recovery").contains(&json!("shop-1")));
+    assert!(fixture.logged("delegated the recovery to a Job", "recovery").contains(&json!("shop-1")));
 
     // Repeat with a Job that is killed, so that the operator must take the failover back.
-    let mut jobs = scene.jobs().with(&[&scene.strike("KILL before:ForgetSource")]);
+    let mut jobs = fixture.jobs().with(&[&fixture.failpoint("KILL before:ForgetSource")]);
     jobs.start().await.unwrap();
-    let lost = Lost::primary_of(&scene, "dies", "Operator").await;
-    let job = next(&mut jobs, &scene).await;
-    let (record, _servers) = lost.ended_well(&scene).await;
+    let lost = Lost::primary_of(&fixture, "dies", "Operator").await;
+    let job = next(&mut jobs, &fixture).await;
+    let (record, _servers) = lost.ended_well(&fixture).await;
     assert_eq!(exit_code(&mut jobs, &job).await, None, "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with("operator-0"), "{record:#}");
     assert!(text(&record, "/job/message").contains("did not renew its executor lease"));

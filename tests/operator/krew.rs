@@ -29,8 +29,8 @@ fn krew_installs_the_plugin() {
         .env("KREW_ROOT", path("krew"))
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&installed.stderr);
-    assert!(installed.status.success() && said.contains("Installed plugin: baton"), "{said}");
+    let stderr_text = String::from_utf8_lossy(&installed.stderr);
+    assert!(installed.status.success() && stderr_text.contains("Installed plugin: baton"), "{stderr_text}");
     let output = Command::new(path("krew/bin/kubectl-baton")).arg("status").output().unwrap();
     assert_eq!(String::from_utf8(output.stdout).unwrap(), "kubectl-baton status\n");
     let licence = format!("krew/store/baton/v{}/LICENSE", env!("CARGO_PKG_VERSION"));

@@ -17,8 +17,8 @@ use tokio::{
 };
 
 use super::{
-    quarantine::again,
-    scene::{API_SERVER, Scene, condition, curl, program, servers},
+    fixture::{API_SERVER, Fixture, condition, curl, program, servers},
+    quarantine::restart_operator,
 };
 
 /// `resources.limits.memory` of the chart.
@@ -41,8 +41,8 @@ fn peak_mib(pid: u32) -> Option<u64> {
     Some(kib.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
 }
 
-fn assert_under_limit(scene: &Scene, stage: &str) {
-    let peak = peak_mib(scene.operator.pid()).expect("the operator runs");
+fn assert_under_limit(fixture: &Fixture, stage: &str) {
+    let peak = peak_mib(fixture.operator.pid()).expect("the operator runs");
     println!("peak resident memory {stage}: {peak} MiB");
     assert!(peak < LIMIT_MIB, "{peak} MiB {stage}");
 }
@@ -63,7 +63,7 @@ async fn web_server() -> String {
 
 /// Applies the clusters that use memory through their large specs or their number. Their servers are loopback addresses
 /// with `port`.
-async fn apply_clusters(scene: &Scene, port: u16) {
+async fn apply_clusters(fixture: &Fixture, port: u16) {
     let patterns = json!({ "discovery": { "ignore": vec![r"\w{20}0"; 64] } });
     let specs = (0..2).map(|index| (format!("patterns-{index}"), patterns.clone()));
     let labelled = (0..OBJECTS_WITH_LABEL).map(|index| {
@@ -75,18 +75,18 @@ async fn apply_clusters(scene: &Scene, port: u16) {
     let apply = async |(index, (name, more)): (usize, (String, Value))| {
         let host = |server| format!("127.{server}.{}.{}", index / 250, index % 250 + 1);
         let servers = [1, 2, 3].map(|server| ServerAddr::new(&host(server), port).unwrap());
-        scene.kubernetes.apply_cluster(&name, &servers, "accounts", &more).await.unwrap();
+        fixture.kubernetes.apply_cluster(&name, &servers, "accounts", &more).await.unwrap();
     };
     stream::iter(specs.chain(labelled).chain(down).enumerate()).for_each_concurrent(8, apply).await;
 }
 
 /// Waits until `Ready` is False on every unreachable cluster and every cluster with an oversized label.
-async fn await_statuses(scene: &Scene) {
+async fn await_statuses(fixture: &Fixture) {
     let labelled = (0..OBJECTS_WITH_LABEL).map(|index| format!("label-{index}"));
     for name in (0..clusters_down()).map(|index| format!("down-{index}")).chain(labelled) {
         let shown = |object: &DynamicObject| condition(object, "Ready").is_some_and(|ready| ready["status"] == "False");
-        let waited = scene.kubernetes.wait("MysqlCluster", &name, "not ready", SETTLED, shown).await;
-        waited.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail()));
+        let waited = fixture.kubernetes.wait("MysqlCluster", &name, "not ready", SETTLED, shown).await;
+        waited.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail()));
     }
 }
 
@@ -108,57 +108,57 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     let _alone = API_SERVER.write().await;
     let (mut healthy, queried, web) = tokio::join!(servers(1, &[]), servers(0, &[]), web_server());
     // A debug build, the API server and MySQL share the processors, so a renewal of the Lease can take seconds.
-    let mut scene = Scene::with("limits", &["--lease-tier", "Relaxed"]).await;
-    scene.healthy("shop", &healthy, &json!({ "discovery": { "follow": false } })).await;
-    assert_under_limit(&scene, "with one cluster");
+    let mut fixture = Fixture::with("limits", &["--lease-tier", "Relaxed"]).await;
+    fixture.healthy("shop", &healthy, &json!({ "discovery": { "follow": false } })).await;
+    assert_under_limit(&fixture, "with one cluster");
 
     let huge = "SELECT REPEAT('x', 15000000)";
     let queries =
         json!({ "queries": { "clusterName": huge, "domain": huge, "environment": huge, "serverAlias": huge } });
-    scene.kubernetes.apply_cluster("queries", &queried.addresses(), "accounts", &queries).await.unwrap();
+    fixture.kubernetes.apply_cluster("queries", &queried.addresses(), "accounts", &queries).await.unwrap();
     let source = json!({ "http": { "url": format!("{web}/inventory") } });
     let spec =
         json!({ "source": source, "interval": "10s", "template": { "credentials": { "secretName": "accounts" } } });
     let fleet = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet", "metadata": { "name": "all" }, "spec": spec });
-    scene.kubernetes.apply("MysqlFleet", fleet).await.unwrap();
+    fixture.kubernetes.apply("MysqlFleet", fleet).await.unwrap();
     // A port that is bound but does not listen refuses connections, and no other process can take it.
     let closed = TcpSocket::new_v4().unwrap();
     closed.bind("0.0.0.0:0".parse().unwrap()).unwrap();
-    apply_clusters(&scene, closed.local_addr().unwrap().port()).await;
-    await_statuses(&scene).await;
+    apply_clusters(&fixture, closed.local_addr().unwrap().port()).await;
+    await_statuses(&fixture).await;
 
-    scene.condition("patterns-0", "Ready", "False", "ConnectionRefused").await;
-    let refused = scene.condition("label-0", "Stalled", "True", "Unreadable").await;
+    fixture.condition("patterns-0", "Ready", "False", "ConnectionRefused").await;
+    let refused = fixture.condition("label-0", "Stalled", "True", "Unreadable").await;
     assert!(refused["message"].as_str().unwrap().contains("the limit is 262144 bytes"), "{refused}");
     for (kind, name, words) in
         [("MysqlCluster", "queries", "a row larger than the limit of 65536 bytes"), ("MysqlFleet", "all", "10000")]
     {
         let named = |object: &DynamicObject| object.data["status"].to_string().contains(words);
-        scene.kubernetes.wait(kind, name, words, SETTLED, named).await.unwrap();
+        fixture.kubernetes.wait(kind, name, words, SETTLED, named).await.unwrap();
     }
     let (error, peak) = run_hook(&format!("{web}/hook")).await;
     println!("peak resident memory of the hook: {peak} MiB");
     assert!(error.contains("responded with HTTP 502") && peak < LIMIT_MIB, "{peak} MiB: {error}");
     let _idle: Vec<_> =
-        stream::iter(0..256).then(|_| TcpStream::connect(&scene.api)).map(Result::unwrap).collect().await;
+        stream::iter(0..256).then(|_| TcpStream::connect(&fixture.api)).map(Result::unwrap).collect().await;
     let asked = Instant::now();
-    assert!(curl(&["-sf", &format!("http://{}/api/health", scene.api)]).is_some());
+    assert!(curl(&["-sf", &format!("http://{}/api/health", fixture.api)]).is_some());
     println!("the API responded after {} ms", asked.elapsed().as_millis());
 
     let crashed = Instant::now();
     healthy.servers[0].crash().unwrap();
-    let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     println!("failed over after {} ms: {}", crashed.elapsed().as_millis(), record["timings"]);
     assert_eq!(record["newPrimary"], healthy.servers[1].addr().to_string());
-    assert_under_limit(&scene, "with all input");
+    assert_under_limit(&fixture, "with all input");
 
     // Also measure a restart, because a new process reads all objects through list requests.
-    again(&mut scene).await;
-    let ready = async || curl(&["-sf", &format!("http://{}/readyz", scene.health)]).is_some();
-    scene.until("ready", ready).await;
-    assert_under_limit(&scene, "after a restart");
-    let namespace = scene.namespace().to_owned();
-    drop(scene);
+    restart_operator(&mut fixture).await;
+    let ready = async || curl(&["-sf", &format!("http://{}/readyz", fixture.health)]).is_some();
+    fixture.until("ready", ready).await;
+    assert_under_limit(&fixture, "after a restart");
+    let namespace = fixture.namespace().to_owned();
+    drop(fixture);
     let clusters = format!("/apis/mysql.baton.dev/v1alpha1/namespaces/{namespace}/mysqlclusters");
     run("kubectl", &["delete", "--raw", &clusters]).unwrap();
 }

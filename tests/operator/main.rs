@@ -6,37 +6,37 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
 #![allow(missing_docs, unreachable_pub, clippy::print_stdout, reason = "a test; how long things took is printed")]
 
-mod anew;
+mod administration;
 mod api;
-mod asked;
-mod bad;
 mod bind;
 mod client;
-mod durable;
+mod dns_hook;
 mod evicted;
 mod examples;
 mod finalizers;
+mod fixture;
 mod fleet;
 mod forced;
-mod foretold;
 mod gitops;
+mod hook_creation;
 mod hooks;
 mod installations;
 mod jobs;
 mod krew;
 mod limits;
-mod name;
-mod operated;
+mod misconfigured;
+mod orchestrator;
 mod ownership;
 mod page;
 mod planned;
 mod platform;
+mod prediction;
 mod quarantine;
 mod rebuild;
+mod recreated;
 mod released;
 mod replication;
 mod restarted;
 mod routed;
-mod scene;
+mod semi_sync;
 mod tenancy;
-mod unmade;

@@ -6,7 +6,7 @@ import { execSync } from "node:child_process";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 
-const [folder, address, pictures] = process.argv.slice(2);
+const [folder, address, screenshots] = process.argv.slice(2);
 const { chromium } = createRequire(`${folder}/`)("playwright-core");
 const browser = await chromium.launch({ executablePath: execSync("command -v chromium", { encoding: "utf8" }).trim() });
 const page = await browser.newPage({ viewport: { width: 1280, height: 1000 } });
@@ -27,12 +27,12 @@ async function choose(server, name) {
 }
 
 /** Confirms the dialog. Returns the milliseconds from the action's completion until `shown` appears. */
-async function agree(deed, name, shown) {
+async function confirmAction(action, name, shown) {
   const button = dialog.getByRole("button", { name, exact: true });
   await button.waitFor();
   const plan = await dialog.innerText();
   assert(await button.isEnabled(), plan);
-  await page.screenshot({ path: `${pictures}/${deed}-plan.png` });
+  await page.screenshot({ path: `${screenshots}/${action}-plan.png` });
   await button.click();
   await dialog.getByRole("heading", { name: /(Done|Not completed)$/ }).waitFor();
   const done = Date.now();
@@ -40,64 +40,64 @@ async function agree(deed, name, shown) {
   await shown.waitFor();
   const took = Date.now() - done;
   await press("Close");
-  await page.screenshot({ path: `${pictures}/${deed}.png` });
+  await page.screenshot({ path: `${screenshots}/${action}.png` });
   return took;
 }
 
-const deeds = {
+const actions = {
   async switchover(to) {
     await press("Switch over…");
     await page.getByLabel("New primary").selectOption(to);
     await dialog.getByText("Baton can switch over from").filter({ hasText: ` to ${to} now` }).waitFor();
     await page.getByLabel("Reason").fill("new disk");
-    return agree("switchover", "Switch over", primary(to));
+    return confirmAction("switchover", "Switch over", primary(to));
   },
   async move(server, source) {
     // The old primary must replicate from the new one first.
     await row(source).locator(".unseen", { hasText: "replicates from" }).waitFor({ state: "attached" });
     await row(server).locator("th").dragTo(row(source).locator("th"));
-    return agree("move", "Change source", row(server).getByText(`replicates from ${source}`));
+    return confirmAction("move", "Change source", row(server).getByText(`replicates from ${source}`));
   },
   async maintain(server) {
     await choose(server, "Start maintenance…");
     await page.getByLabel("Reason").fill("new disk");
-    return agree("maintain", "Start maintenance", row(server).getByText("under maintenance"));
+    return confirmAction("maintain", "Start maintenance", row(server).getByText("under maintenance"));
   },
   async serve(server) {
     await choose(server, "End maintenance…");
-    const rests = row(server).filter({ hasNotText: "under maintenance" });
-    return agree("serve", "End maintenance", rests);
+    const ended = row(server).filter({ hasNotText: "under maintenance" });
+    return confirmAction("serve", "End maintenance", ended);
   },
   async stop(server) {
     await choose(server, "Stop replication…");
-    return agree("stop", "Stop replication", row(server).locator(".failed", { hasText: "is stopped" }));
+    return confirmAction("stop", "Stop replication", row(server).locator(".failed", { hasText: "is stopped" }));
   },
   async start(server) {
     await choose(server, "Start replication…");
-    return agree("start", "Start replication", row(server).filter({ hasNotText: "is stopped" }));
+    return confirmAction("start", "Start replication", row(server).filter({ hasNotText: "is stopped" }));
   },
   async pause() {
     await press("Pause…");
-    return agree("pause", "Pause", page.locator("#pause", { hasText: "Resume…" }));
+    return confirmAction("pause", "Pause", page.locator("#pause", { hasText: "Resume…" }));
   },
   async resume() {
     await press("Resume…");
-    return agree("resume", "Resume", page.locator("#pause", { hasText: "Pause…" }));
+    return confirmAction("resume", "Resume", page.locator("#pause", { hasText: "Pause…" }));
   },
   async failover(to) {
     await choose(to, "Force a failover to this server…");
     await page.getByLabel("Reason").fill("a drill");
-    return agree("failover", "Force the failover", primary(to));
+    return confirmAction("failover", "Force the failover", primary(to));
   },
   async acknowledge() {
     await page.locator("#past tr", { hasText: "a drill" }).getByRole("link").first().click();
     await press("Acknowledge…");
-    return agree("acknowledge", "Acknowledge", page.getByText("Acknowledged by"));
+    return confirmAction("acknowledge", "Acknowledge", page.getByText("Acknowledged by"));
   },
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const [deed, ...servers] = line.split(" ");
-  console.log(await deeds[deed](...servers));
+  const [action, ...servers] = line.split(" ");
+  console.log(await actions[action](...servers));
 }
 await browser.close();

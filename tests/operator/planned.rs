@@ -4,7 +4,7 @@ use baton::testing::topology::Topology;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, condition, servers};
+use super::fixture::{API_SERVER, Fixture, condition, servers};
 
 /// Returns the time `in_s` seconds from now, truncated to whole seconds like a `creationTimestamp`.
 fn time(in_s: i64) -> Timestamp {
@@ -22,13 +22,13 @@ async fn executed(topology: &Topology) -> Vec<String> {
 
 /// Waits until a switchover has fully completed and all servers have caught up. A new request would be refused before
 /// that.
-async fn is_over(scene: &Scene, topology: &Topology, to: &Value) {
+async fn wait_until_finished(fixture: &Fixture, topology: &Topology, to: &Value) {
     let idle = async || {
-        let cluster = scene.cluster("shop").await;
+        let cluster = fixture.cluster("shop").await;
         let idle = condition(&cluster, "Reconciling").is_some_and(|found| found["status"] == "False");
         idle && cluster.data["status"]["lastFailover"]["phase"] == "Succeeded"
     };
-    scene.until("finished", idle).await;
+    fixture.until("finished", idle).await;
     let new = topology.servers.iter().find(|server| *to == server.addr().to_string()).unwrap();
     for server in &topology.servers {
         topology.caught_up(server, new).await.unwrap();
@@ -37,10 +37,10 @@ async fn is_over(scene: &Scene, topology: &Topology, to: &Value) {
 
 #[tokio::test]
 async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
-    let scene = Scene::new("planned").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let fixture = Fixture::new("planned").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
 
     // Create both switchovers before either is allowed to start.
     let (at, deadline) = (time(5), time(35).to_string());
@@ -49,9 +49,9 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
         json!({ "clusterName": "shop", "to": to, "notBefore": at.to_string(), "deadline": deadline })
     };
     let (one, other, nowhere) = tokio::join!(
-        scene.ask("MysqlSwitchover", "one", planned(1)),
-        scene.ask("MysqlSwitchover", "other", planned(2)),
-        scene.ask("MysqlSwitchover", "nowhere", json!({ "clusterName": "nothing" })),
+        fixture.ask("MysqlSwitchover", "one", planned(1)),
+        fixture.ask("MysqlSwitchover", "other", planned(2)),
+        fixture.ask("MysqlSwitchover", "nowhere", json!({ "clusterName": "nothing" })),
     );
     let (done, refused) = if one["phase"] == "Succeeded" { (one, other) } else { (other, one) };
     let phases = [&done, &refused, &nowhere].map(|status| &status["phase"]);
@@ -62,13 +62,13 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     let why = nowhere["message"].as_str().unwrap();
     assert!(why.starts_with("there is no MysqlCluster nothing"), "{why}");
     assert_eq!(nowhere["checks"][0]["name"], "ClusterServed", "{nowhere:#}");
-    let record = scene.kubernetes.get("MysqlFailover", done["record"].as_str().unwrap()).await.unwrap().unwrap();
+    let record = fixture.kubernetes.get("MysqlFailover", done["record"].as_str().unwrap()).await.unwrap().unwrap();
     assert!(record.metadata.creation_timestamp.unwrap().0 >= at, "the switchover started before {at}");
 
-    is_over(&scene, &topology, &done["to"]).await;
+    wait_until_finished(&fixture, &topology, &done["to"]).await;
     let before = executed(&topology).await;
-    let wish = json!({ "clusterName": "shop", "dryRun": true, "deadline": time(30).to_string() });
-    let tried = scene.ask("MysqlSwitchover", "tried", wish).await;
+    let spec = json!({ "clusterName": "shop", "dryRun": true, "deadline": time(30).to_string() });
+    let tried = fixture.ask("MysqlSwitchover", "tried", spec).await;
     assert_eq!((&tried["phase"], &tried["from"]), (&json!("Succeeded"), &done["to"]), "{tried:#}");
     let checks = tried["checks"].as_array().unwrap();
     assert!(checks.len() > 1 && checks.iter().all(|check| check["passed"] == true), "{tried:#}");
@@ -77,7 +77,7 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
 
     // If the dry run had started a switchover, this request would be refused for that reason instead of its deadline.
     let late = json!({ "clusterName": "shop", "deadline": time(-60).to_string() });
-    let late = scene.ask("MysqlSwitchover", "late", late).await;
+    let late = fixture.ask("MysqlSwitchover", "late", late).await;
     assert_eq!(
         (&late["phase"], &late["message"]),
         (&json!("Refused"), &json!("spec.deadline passed before the switchover could start")),
@@ -85,11 +85,11 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     );
     assert_eq!(executed(&topology).await, before, "the servers must be unchanged");
     assert_eq!(
-        scene.kubernetes.list("MysqlFailover").await.unwrap().len(),
+        fixture.kubernetes.list("MysqlFailover").await.unwrap().len(),
         1,
         "only the first switchover creates a MysqlFailover"
     );
 
-    let newest = scene.cluster("shop").await.data["status"]["lastSwitchover"].clone();
+    let newest = fixture.cluster("shop").await.data["status"]["lastSwitchover"].clone();
     assert_eq!(newest["to"], done["to"], "the newest switchover is shown: {newest}");
 }

@@ -15,8 +15,8 @@ use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 
 use super::{
+    fixture::{API_SERVER, Fixture, free_address, request, root, servers, servers_apart},
     hooks::{WITH_JOBS, kubelet},
-    scene::{API_SERVER, Scene, free_address, request, root, servers, servers_apart},
 };
 
 const NAME: &str = "shop.db.example";
@@ -56,7 +56,7 @@ struct Platform {
 impl Platform {
     /// Starts the services from `stack.yaml` as local processes and applies the example's manifests for the servers in
     /// `shop`.
-    async fn start(scene: &Scene, shop: &Topology) -> Self {
+    async fn start(fixture: &Fixture, shop: &Topology) -> Self {
         let (database, names, folder) =
             (servers(0, &[]).await, NameServer::start().await.unwrap(), Folder::new().unwrap());
         let [proxy, admin, messages] = [(); 3].map(|()| free_address());
@@ -106,14 +106,14 @@ impl Platform {
         for file in ["stack.yaml", "kustomization.yaml", "knot.conf", "db.example.zone"] {
             write(file, &[]);
         }
-        run("kubectl", &["-n", scene.namespace(), "apply", "-k", &folder.path().to_string_lossy()]).unwrap();
+        run("kubectl", &["-n", fixture.namespace(), "apply", "-k", &folder.path().to_string_lossy()]).unwrap();
         Self { database, names, proxy, folder, _programs: [haproxy.unwrap(), receiver.unwrap()] }
     }
 
     /// Returns the messages that the chat and monitoring endpoints have received, one per line.
-    fn told(&self) -> Vec<String> {
-        let said = fs::read_to_string(self.folder.path().join("messages")).unwrap();
-        said.lines().map(str::to_owned).collect()
+    fn notifications(&self) -> Vec<String> {
+        let contents = fs::read_to_string(self.folder.path().join("messages")).unwrap();
+        contents.lines().map(str::to_owned).collect()
     }
 
     /// Returns the newest row of `platform.jobs`, with one line for each column that is not NULL.
@@ -141,7 +141,7 @@ impl Platform {
 
 /// The cluster `shop` with its operator and the platform.
 struct Stage {
-    scene: Scene,
+    fixture: Fixture,
     platform: Platform,
     shop: Topology,
     /// `host:port` of the servers: the initial primary, the backup server, and a server that must not be promoted.
@@ -157,68 +157,69 @@ impl Stage {
 
     /// Waits until the DNS name points to `to` and the clients write to a server other than `from` through the proxy.
     async fn moved(&self, clients: Writers, from: &str, to: &str) {
-        self.leads(to).await;
+        self.dns_points_to(to).await;
         let bound = Duration::from_secs(20);
         assert!(clients.written_elsewhere(from, clients.mark("moved"), bound).await.is_some(), "clients follow");
         clients.stop().await;
     }
 
-    async fn leads(&self, to: &str) {
+    async fn dns_points_to(&self, to: &str) {
         let wanted = format!("{NAME}. 5 A {}", to.rsplit_once(':').unwrap().0);
-        let leads = async || self.platform.names.records(NAME) == [wanted.clone()];
-        self.scene.until(&format!("{NAME} points to {to}"), leads).await;
+        let dns_points_to = async || self.platform.names.records(NAME) == [wanted.clone()];
+        self.fixture.until(&format!("{NAME} points to {to}"), dns_points_to).await;
     }
 
     /// Waits for the `COUNT` chat and monitoring messages that follow the first `before`.
-    async fn told<const COUNT: usize>(&self, before: usize) -> [String; COUNT] {
-        let told = || self.platform.told().split_off(before);
-        self.scene.until(&format!("{COUNT} more messages"), async || told().len() >= COUNT).await;
-        told().try_into().unwrap()
+    async fn notifications<const COUNT: usize>(&self, before: usize) -> [String; COUNT] {
+        let notifications = || self.platform.notifications().split_off(before);
+        self.fixture.until(&format!("{COUNT} more messages"), async || notifications().len() >= COUNT).await;
+        notifications().try_into().unwrap()
     }
 
     /// Forces a failover and returns its final status.
     async fn force(&self, name: &str) -> Value {
-        self.scene.kubernetes.apply("MysqlFailover", request(name, "shop", None)).await.unwrap();
+        self.fixture.kubernetes.apply("MysqlFailover", request(name, "shop", None)).await.unwrap();
         let ended = |status: &Value| ["Refused", "Failed", "Succeeded"].iter().any(|phase| status["phase"] == *phase);
-        self.scene.record(name, "ended", ended).await
+        self.fixture.record(name, "ended", ended).await
     }
 
     /// Waits for a failover whose status satisfies `is`.
     async fn failover(&self, what: &str, is: impl Fn(&Value) -> bool) {
         let found = async || {
-            let all = self.scene.kubernetes.list("MysqlFailover").await.unwrap();
+            let all = self.fixture.kubernetes.list("MysqlFailover").await.unwrap();
             all.iter().any(|object| is(&object.data["status"]))
         };
-        self.scene.until(what, found).await;
+        self.fixture.until(what, found).await;
     }
 
     /// Asserts that the newest job row starts with `job`. Returns a printable summary with that row and the messages
     /// after the first `before`.
     async fn shown(&self, what: &str, before: usize, job: &str) -> String {
-        let (told, found) = (self.platform.told().split_off(before).join("\n"), self.platform.job().await);
+        let (notifications, found) =
+            (self.platform.notifications().split_off(before).join("\n"), self.platform.job().await);
         assert!(found.starts_with(job), "{found}\nis not\n{job}");
-        format!("{what}:\n{told}\n{found}\n")
+        format!("{what}:\n{notifications}\n{found}\n")
     }
 
     async fn a_switchover(&self) -> String {
         let [first, second, third] = &self.servers;
         let clients = self.clients(1).await;
         let asked = json!({ "clusterName": "shop", "requestedBy": "ann", "reason": "new kernel" });
-        let status = self.scene.ask("MysqlSwitchover", "tonight", asked).await;
+        let status = self.fixture.ask("MysqlSwitchover", "tonight", asked).await;
         assert_eq!((&status["phase"], &status["to"]), (&json!("Succeeded"), &json!(second)), "{status:#}");
         self.moved(clients, first, second).await;
-        let told = [
+        let notifications = [
             format!(r#"Retail, {NAME}: {first} hands over to {second}. ann: new kernel"}}"#),
             format!(r#"/monitoring/shop {{"primary": "{second}"}}"#),
             format!(r#"/chat {{"text": "{NAME}: Succeeded. {second} "}}"#),
         ];
         // The first two messages come from hooks for different events, which can run in either order.
-        let mut heard: [String; 3] = self.told(0).await;
-        heard[..2].sort();
-        let (time, begins) = heard[0].split_once("Z ").unwrap();
+        let mut received: [String; 3] = self.notifications(0).await;
+        received[..2].sort();
+        let (time, begins) = received[0].split_once("Z ").unwrap();
         assert!(time.starts_with(r#"/chat {"text": "20"#), "{time}");
-        heard[0] = begins.to_owned();
-        assert_eq!(heard, told);
+        received[0] = begins.to_owned();
+        assert_eq!(received, notifications);
         assert_eq!(self.platform.backups().await, *third);
         let job = format!("status: 1\nmode: Switchover\nreason: new kernel\nrequested_by: ann\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {first}\nnew_primary: {second}\nlog: mysqlswitchover/tonight\n");
@@ -230,9 +231,9 @@ impl Stage {
         let jobs = &self.platform.database.servers[0];
         jobs.query("INSERT INTO platform.jobs (cluster, status, log) VALUES ('shop', 3, 'other')").await.unwrap();
         self.platform.at_work(true).await;
-        let status = self.scene.switch_over("again").await;
+        let status = self.fixture.switch_over("again").await;
         assert!(status["phase"] == "Refused" && is_at_work(&status), "{status:#}");
-        let [over] = self.told(3).await;
+        let [over] = self.notifications(3).await;
         assert!(
             over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK),
             "the switchover must not start: {over}"
@@ -252,7 +253,7 @@ impl Stage {
         assert!(["Refused", "Failed"].iter().any(|phase| record["phase"] == *phase), "{record:#}");
         self.shop.servers[0].thaw().unwrap();
         let [_, second, _] = &self.servers;
-        let [begins, over] = self.told(4).await;
+        let [begins, over] = self.notifications(4).await;
         assert!(begins.contains("Forced") && over.contains(record["phase"].as_str().unwrap()), "{begins}\n{over}");
         let job = format!("status: 2\nmode: Forced\nreason: a drill\nrequested_by:\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {second}\nnew_primary:\nlog: mysqlfailover/wrong\n");
@@ -267,19 +268,19 @@ impl Stage {
     /// Adds the veto hook to `PreFailover`, then kills the primary while a maintenance entry exists.
     async fn a_veto(&mut self) -> String {
         let too = r#"[{"op": "add", "path": "/spec/template/hooks/0/events/-", "value": "PreFailover"}]"#;
-        let patch = ["-n", self.scene.namespace(), "patch", "myfl", "retail", "--type", "json", "-p", too];
+        let patch = ["-n", self.fixture.namespace(), "patch", "myfl", "retail", "--type", "json", "-p", too];
         run("kubectl", &patch).unwrap();
         let asks = async || {
-            let cluster = self.scene.cluster("shop").await;
+            let cluster = self.fixture.cluster("shop").await;
             let seen = cluster.data["status"]["observedGeneration"] == json!(cluster.metadata.generation);
             seen && cluster.data["spec"]["hooks"][0]["events"][1] == "PreFailover"
         };
-        self.scene.until("the veto hook is configured for PreFailover", asks).await;
+        self.fixture.until("the veto hook is configured for PreFailover", asks).await;
         self.platform.at_work(true).await;
         self.shop.servers[1].crash().unwrap();
         self.failover("refused", |status| status["phase"] == "Refused" && is_at_work(status)).await;
         let [_, second, _] = &self.servers;
-        let [over] = self.told(6).await;
+        let [over] = self.notifications(6).await;
         assert!(over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK), "{over}");
         let job = format!("status: 2\nmode: DeadPrimary\nreason:\nrequested_by:\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {second}\nnew_primary:\nlog: mysqlfailover/shop-");
@@ -300,13 +301,13 @@ impl Stage {
         let succeeded = |status: &Value| status["phase"] == "Succeeded" && status["newPrimary"] == json!(first);
         self.failover("failed over", succeeded).await;
         self.moved(clients, second, first).await;
-        let told = self.told::<3>(7).await.join("\n");
+        let notifications = self.notifications::<3>(7).await.join("\n");
         for part in [
             format!("Retail, {NAME}: DeadPrimary, {second} is being replaced"),
             format!(r#"/monitoring/shop {{"primary": "{first}"}}"#),
             format!("{NAME}: Succeeded. {first}"),
         ] {
-            assert!(told.contains(&part), "{part}\n{told}");
+            assert!(notifications.contains(&part), "{part}\n{notifications}");
         }
         assert_eq!(self.platform.backups().await, *third);
         let job = format!("status: 1\nmode: DeadPrimary\nreason:\nrequested_by:\ndomain: {NAME}\n");
@@ -317,16 +318,16 @@ impl Stage {
 
 #[tokio::test]
 async fn example_platform_handles_switchovers_vetoes_and_failovers() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let shop = servers_apart().await;
-    let scene = Scene::with("platform", WITH_JOBS).await;
-    let platform = Platform::start(&scene, &shop).await;
+    let fixture = Fixture::with("platform", WITH_JOBS).await;
+    let platform = Platform::start(&fixture, &shop).await;
     let logs = Folder::new().unwrap();
-    let _kubelet = kubelet(&scene, &logs);
+    let _kubelet = kubelet(&fixture, &logs);
     let servers = [0, 1, 2].map(|index| shop.servers[index].addr().to_string());
-    let mut stage = Stage { scene, platform, shop, servers };
-    stage.scene.condition("shop", "FailoverReady", "True", "Ready").await;
-    stage.leads(&stage.servers[0]).await;
+    let mut stage = Stage { fixture, platform, shop, servers };
+    stage.fixture.condition("shop", "FailoverReady", "True", "Ready").await;
+    stage.dns_points_to(&stage.servers[0]).await;
     let mut shown = vec![stage.a_switchover().await, stage.a_refusal().await];
     shown.push(stage.a_failure().await);
     let clients = stage.clients(2).await;
@@ -334,6 +335,6 @@ async fn example_platform_handles_switchovers_vetoes_and_failovers() {
     shown.push(stage.a_failover(clients).await);
     // Print the output that the platform's README shows.
     println!("{}", shown.join("\n"));
-    let delays = stage.scene.logged("created the Job of a hook", "after_ms");
+    let delays = stage.fixture.logged("created the Job of a hook", "after_ms");
     println!("hook Jobs were created after these delays in ms: {}", Value::Array(delays));
 }

@@ -15,7 +15,7 @@ use baton::{
 };
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, servers};
+use super::fixture::{API_SERVER, Fixture, servers};
 
 pub fn quarantined(cluster: &kube::core::DynamicObject, server: &str) -> Option<Value> {
     let all = cluster.data.pointer("/status/quarantined")?.as_array()?;
@@ -23,26 +23,26 @@ pub fn quarantined(cluster: &kube::core::DynamicObject, server: &str) -> Option<
 }
 
 /// Waits until the entry for `server` in `status.quarantined` satisfies `is`, and returns it.
-pub async fn entry(scene: &Scene, server: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
-    scene
+pub async fn entry(fixture: &Fixture, server: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
+    fixture
         .until(what, async || {
-            let found = quarantined(&scene.cluster("shop").await, server);
+            let found = quarantined(&fixture.cluster("shop").await, server);
             found.is_some_and(|found| is(&found))
         })
         .await;
-    quarantined(&scene.cluster("shop").await, server).unwrap()
+    quarantined(&fixture.cluster("shop").await, server).unwrap()
 }
 
-pub async fn claim(scene: &Scene, name: &str) {
+pub async fn claim(fixture: &Fixture, name: &str) {
     let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
     let claim =
         json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": name }, "spec": spec });
-    scene.kubernetes.apply("PersistentVolumeClaim", claim).await.unwrap();
+    fixture.kubernetes.apply("PersistentVolumeClaim", claim).await.unwrap();
 }
 
 /// Kills the primary with `rows` transactions that its replicas never received, and restarts it after the failover.
 /// Returns its address.
-pub async fn left_behind(scene: &Scene, topology: &mut Topology, rows: u32) -> String {
+pub async fn left_behind(fixture: &Fixture, topology: &mut Topology, rows: u32) -> String {
     let series = topology.servers[0].series();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
     for index in [1, 2] {
@@ -56,15 +56,15 @@ pub async fn left_behind(scene: &Scene, topology: &mut Topology, rows: u32) -> S
     for index in [1, 2] {
         topology.servers[index].query(&series.words("START REPLICA IO_THREAD")).await.unwrap();
     }
-    replaced_and_back(scene, topology).await
+    replaced_and_back(fixture, topology).await
 }
 
 /// Waits until the first server has been failed over, then restarts it and returns its address.
-pub async fn replaced_and_back(scene: &Scene, topology: &mut Topology) -> String {
+pub async fn replaced_and_back(fixture: &Fixture, topology: &mut Topology) -> String {
     let old = topology.servers[0].addr().to_string();
-    scene
+    fixture
         .until("failed over", async || {
-            let status = scene.cluster("shop").await.data["status"].clone();
+            let status = fixture.cluster("shop").await.data["status"].clone();
             status["primary"].as_str().is_some_and(|primary| primary != old)
                 && status["lastFailover"]["phase"] == "Succeeded"
         })
@@ -75,34 +75,35 @@ pub async fn replaced_and_back(scene: &Scene, topology: &mut Topology) -> String
 
 /// Kills and restarts the operator. Retries like a kubelet until it stays up, because another process may have taken
 /// its ports.
-pub async fn again(scene: &mut Scene) {
-    scene.operator.signal(Signal::Kill).unwrap();
+pub async fn restart_operator(fixture: &mut Fixture) {
+    fixture.operator.signal(Signal::Kill).unwrap();
     for _ in 0..20 {
-        scene.restart();
+        fixture.restart();
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-        if scene.operator.is_running() {
+        if fixture.operator.is_running() {
             return;
         }
     }
-    panic!("the operator failed to start: {}", scene.log());
+    panic!("the operator failed to start: {}", fixture.log());
 }
 
 async fn saved(series: Series, name: &str) {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let options =
         Options { durable: false, heartbeat_ms: Some(500), connect_retry_s: Some(1), ..Options::new(series, 2) };
     let mut topology = Topology::start(&options).await.unwrap();
-    let mut scene = Scene::with(name, &["--job-image", "localhost/baton:test"]).await;
-    claim(&scene, "saved").await;
+    let mut fixture = Fixture::with(name, &["--job-image", "localhost/baton:test"]).await;
+    claim(&fixture, "saved").await;
     let (volume, logs) = (Folder::new().unwrap(), Folder::new().unwrap());
     let program = Path::new(env!("CARGO_BIN_EXE_baton"));
-    let wish = json!({ "discovery": { "follow": false }, "failover": { "export": { "volumeClaimName": "saved" } } });
-    scene.healthy("shop", &topology, &wish).await;
-    let old = left_behind(&scene, &mut topology, 7).await;
+    let cluster_spec =
+        json!({ "discovery": { "follow": false }, "failover": { "export": { "volumeClaimName": "saved" } } });
+    fixture.healthy("shop", &topology, &cluster_spec).await;
+    let old = left_behind(&fixture, &mut topology, 7).await;
 
     // Nothing runs Jobs yet. The server must still be fenced and evaluated, and exactly one export Job must be created.
     let found =
-        entry(&scene, &old, "the status shows the quarantine", |found| found["export"]["state"] != Value::Null).await;
+        entry(&fixture, &old, "the status shows the quarantine", |found| found["export"]["state"] != Value::Null).await;
     assert_eq!(found["extra"]["count"], 7, "{found}");
     assert_eq!(found["acknowledged"], "Possible", "commits did not wait for a semi-sync ACK: {found}");
     assert_eq!(found["record"], "shop-1", "{found}");
@@ -111,15 +112,15 @@ async fn saved(series: Series, name: &str) {
         instructions.contains("Export the errant transactions: ") && instructions.contains("Rebuild "),
         "{instructions}"
     );
-    let problems = scene.cluster("shop").await.data["status"]["servers"].to_string();
+    let problems = fixture.cluster("shop").await.data["status"]["servers"].to_string();
     assert!(problems.contains("quarantined: 7 errant transactions"), "{problems}");
 
     // Kill the leader. The next leader must not create a second Job.
-    again(&mut scene).await;
+    restart_operator(&mut fixture).await;
     let claims = BTreeMap::from([("saved".to_owned(), volume.path().to_owned())]);
-    let runner = Kubelet::start(scene.kubernetes.client(), scene.namespace(), program, claims, logs.path());
-    let found = entry(&scene, &old, "the export succeeds", |found| found["export"]["state"] == "Succeeded").await;
-    let jobs = scene.kubernetes.list("Job").await.unwrap();
+    let runner = Kubelet::start(fixture.kubernetes.client(), fixture.namespace(), program, claims, logs.path());
+    let found = entry(&fixture, &old, "the export succeeds", |found| found["export"]["state"] == "Succeeded").await;
+    let jobs = fixture.kubernetes.list("Job").await.unwrap();
     let exports = |job: &kube::core::DynamicObject| {
         job.metadata.name.as_ref().is_some_and(|name| name.starts_with("baton-export-"))
     };
@@ -147,17 +148,17 @@ async fn saved(series: Series, name: &str) {
 
     // Delete the Job, as its TTL would. The export is recorded in the status, so it must not run again.
     drop(runner);
-    scene.kubernetes.delete("Job", job).await.unwrap();
-    again(&mut scene).await;
-    scene.until("leading again", async || scene.metric("baton_leader ") > 0.5).await;
+    fixture.kubernetes.delete("Job", job).await.unwrap();
+    restart_operator(&mut fixture).await;
+    fixture.until("leading again", async || fixture.metric("baton_leader ") > 0.5).await;
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-    let left: Vec<_> = scene.kubernetes.list("Job").await.unwrap().into_iter().filter(exports).collect();
+    let left: Vec<_> = fixture.kubernetes.list("Job").await.unwrap().into_iter().filter(exports).collect();
     assert!(left.iter().all(|job| job.metadata.deletion_timestamp.is_some()), "{left:?}");
-    let found = quarantined(&scene.cluster("shop").await, &old).unwrap();
+    let found = quarantined(&fixture.cluster("shop").await, &old).unwrap();
     assert_eq!(found["export"]["state"], "Succeeded");
 
     // An idle cluster with a quarantined server causes no API server writes.
-    scene.idle(std::time::Duration::from_secs(10)).await;
+    fixture.idle(std::time::Duration::from_secs(10)).await;
 }
 
 fn manifest_name(file: &Path) -> String {
@@ -177,23 +178,23 @@ async fn errant_transactions_of_old_mariadb_primary_are_exported_once() {
 /// Without an export destination, the errant transactions are still reported, but no Job is created.
 #[tokio::test]
 async fn status_gives_manual_export_instructions_without_a_volume() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
-    let scene = Scene::new("no-export").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
-    let old = left_behind(&scene, &mut topology, 3).await;
-    let found = entry(&scene, &old, "the status shows the quarantine", |found| found["extra"]["count"] == 3).await;
+    let fixture = Fixture::new("no-export").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let old = left_behind(&fixture, &mut topology, 3).await;
+    let found = entry(&fixture, &old, "the status shows the quarantine", |found| found["extra"]["count"] == 3).await;
     assert_eq!(found["export"], Value::Null);
     assert!(found["instructions"].to_string().contains("Export the errant transactions: mysqlbinlog"), "{found}");
-    assert!(scene.kubernetes.list("Job").await.unwrap().is_empty());
+    assert!(fixture.kubernetes.list("Job").await.unwrap().is_empty());
     // Events are written independently of the status, so wait for this one.
-    let judged = async || {
-        let events = scene.kubernetes.list("Event").await.unwrap();
-        let mut judged = events.iter().map(|event| &event.data).filter(|event| event["action"] == "Judge");
-        let told = "3 errant transactions that clients may have seen commit";
-        judged.any(|event| event["reason"] == "Quarantined" && event["note"].to_string().contains(told))
+    let evaluated = async || {
+        let events = fixture.kubernetes.list("Event").await.unwrap();
+        let mut evaluated = events.iter().map(|event| &event.data).filter(|event| event["action"] == "Judge");
+        let note = "3 errant transactions that clients may have seen commit";
+        evaluated.any(|event| event["reason"] == "Quarantined" && event["note"].to_string().contains(note))
     };
-    scene.until("a Quarantined Event", judged).await;
+    fixture.until("a Quarantined Event", evaluated).await;
     // The old primary must be read-only.
     assert_eq!(topology.servers[0].value("SELECT @@global.super_read_only").await.unwrap(), "1");
 }

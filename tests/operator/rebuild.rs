@@ -17,11 +17,11 @@ use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 
 use super::{
-    quarantine::{again, claim, entry, quarantined, replaced_and_back},
-    scene::{API_SERVER, Scene},
+    fixture::{API_SERVER, Fixture},
+    quarantine::{claim, entry, quarantined, replaced_and_back, restart_operator},
 };
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Server options that make a clone take several seconds.
 const SLOW: [&str; 4] = [
@@ -44,13 +44,13 @@ async fn servers(semi_sync_acks: Option<u32>, more: &[&str]) -> Topology {
     Topology::start(&options).await.unwrap()
 }
 
-fn wish(export: &Value) -> Value {
+fn spec(export: &Value) -> Value {
     json!({ "discovery": { "follow": false }, "failover": { "export": export, "rebuild": "Clone" } })
 }
 
 /// Kills the primary while a commit that no replica has received is waiting for a semi-sync ACK, and restarts it after
 /// the failover. Returns its address.
-async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
+async fn left_behind(fixture: &Fixture, topology: &mut Topology) -> String {
     let primary = &topology.servers[0];
     primary.query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
     primary.query("INSERT INTO app.t VALUES (1)").await.unwrap();
@@ -61,16 +61,16 @@ async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
     // operator has seen that the replicas have everything that the primary has.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let ready = async || {
-        let conditions = scene.cluster("shop").await.data["status"]["conditions"].clone();
+        let conditions = fixture.cluster("shop").await.data["status"]["conditions"].clone();
         let all = conditions.as_array().cloned().unwrap_or_default();
         all.iter().any(|condition| condition["type"] == "FailoverReady" && condition["status"] == "True")
     };
-    scene.until("ready to fail over", ready).await;
+    fixture.until("ready to fail over", ready).await;
     for replica in &topology.servers[1..] {
         replica.query("STOP REPLICA IO_THREAD").await.unwrap();
     }
     let mut writer = primary.connect(Account::Baton).await.unwrap();
-    let told = tokio::spawn(async move { writer.query_drop("INSERT INTO app.t VALUES (100)").await });
+    let commit = tokio::spawn(async move { writer.query_drop("INSERT INTO app.t VALUES (100)").await });
     let written = async || {
         let waits = "SELECT COUNT(*) FROM performance_schema.processlist WHERE STATE LIKE 'Waiting for semi-sync%'";
         Ok(topology.servers[0].value(waits).await? == "1")
@@ -81,34 +81,34 @@ async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
         replica.query("START REPLICA IO_THREAD").await.unwrap();
     }
     waiting.unwrap();
-    assert!(told.await.unwrap().is_err(), "the write must not be confirmed to the client");
-    let old = replaced_and_back(scene, topology).await;
+    assert!(commit.await.unwrap().is_err(), "the write must not be confirmed to the client");
+    let old = replaced_and_back(fixture, topology).await;
     let row = topology.servers[0].value("SELECT COUNT(*) FROM app.t WHERE id = 100").await.unwrap();
     assert_eq!(row, "1", "the row must survive the crash");
     old
 }
 
-async fn new_primary(scene: &Scene, topology: &Topology) -> usize {
-    let primary = scene.cluster("shop").await.data["status"]["primary"].as_str().unwrap().to_owned();
+async fn new_primary(fixture: &Fixture, topology: &Topology) -> usize {
+    let primary = fixture.cluster("shop").await.data["status"]["primary"].as_str().unwrap().to_owned();
     topology.servers.iter().position(|server| server.addr().to_string() == primary).unwrap()
 }
 
 /// Restarts the old primary whenever it exits, like a process supervisor, until `done` returns true. Returns the
 /// successive values of its `rebuild` status.
 async fn supervised(
-    scene: &Scene,
+    fixture: &Fixture,
     topology: &mut Topology,
     old: &str,
-    done: impl AsyncFn(&Scene, &Topology) -> bool,
+    done: impl AsyncFn(&Fixture, &Topology) -> bool,
 ) -> Vec<Value> {
     let (began, mut seen) = (std::time::Instant::now(), Vec::new());
-    while !done(scene, topology).await {
-        assert!(began.elapsed() < PATIENCE, "not done: {seen:#?}\n{}", scene.log_tail());
+    while !done(fixture, topology).await {
+        assert!(began.elapsed() < TIMEOUT, "not done: {seen:#?}\n{}", fixture.log_tail());
         if topology.servers[0].has_ended() {
             topology.servers[0].restart().await.unwrap();
         }
         let found =
-            quarantined(&scene.cluster("shop").await, old).map_or(Value::Null, |found| found["rebuild"].clone());
+            quarantined(&fixture.cluster("shop").await, old).map_or(Value::Null, |found| found["rebuild"].clone());
         if seen.last() != Some(&found) {
             seen.push(found);
         }
@@ -118,8 +118,8 @@ async fn supervised(
 }
 
 /// Checks whether the old primary has left quarantine and replicates from the current primary.
-async fn rejoined(scene: &Scene, topology: &Topology) -> bool {
-    let cluster = scene.cluster("shop").await;
+async fn rejoined(fixture: &Fixture, topology: &Topology) -> bool {
+    let cluster = fixture.cluster("shop").await;
     let old = topology.servers[0].addr().to_string();
     let primary = cluster.data["status"]["primary"].clone();
     let servers = cluster.data["status"]["servers"].as_array().cloned().unwrap_or_default();
@@ -128,8 +128,8 @@ async fn rejoined(scene: &Scene, topology: &Topology) -> bool {
         && found.is_some_and(|server| server["source"] == primary && server["role"] == "Replica")
 }
 
-async fn converged(scene: &Scene, topology: &Topology) {
-    let primary = new_primary(scene, topology).await;
+async fn converged(fixture: &Fixture, topology: &Topology) {
+    let primary = new_primary(fixture, topology).await;
     topology.servers[primary].query("INSERT INTO app.t VALUES (3)").await.unwrap();
     for server in topology.servers.iter().filter(|server| server.addr() != topology.servers[primary].addr()) {
         topology.caught_up(server, &topology.servers[primary]).await.unwrap();
@@ -139,7 +139,7 @@ async fn converged(scene: &Scene, topology: &Topology) {
 }
 
 /// Checks whether a clone is copying files to the old primary.
-async fn copying(_: &Scene, topology: &Topology) -> bool {
+async fn copying(_: &Fixture, topology: &Topology) -> bool {
     let state = "SELECT STATE FROM performance_schema.clone_progress WHERE STAGE = 'FILE COPY'";
     topology.servers[0].value(state).await.is_ok_and(|state| state == "In Progress")
 }
@@ -154,35 +154,35 @@ fn volume() -> Value {
     json!({ "volumeClaimName": "saved" })
 }
 
-async fn stage(name: &str, more: &[&str], export: &Value) -> (Topology, Scene, Folder, Folder, Kubelet) {
+async fn stage(name: &str, more: &[&str], export: &Value) -> (Topology, Fixture, Folder, Folder, Kubelet) {
     let topology = servers(Some(1), more).await;
-    let scene = Scene::with(name, &["--job-image", "localhost/baton:test"]).await;
-    claim(&scene, "saved").await;
+    let fixture = Fixture::with(name, &["--job-image", "localhost/baton:test"]).await;
+    claim(&fixture, "saved").await;
     let (volume, logs) = (Folder::new().unwrap(), Folder::new().unwrap());
     let claims = BTreeMap::from([("saved".to_owned(), volume.path().to_owned())]);
     let program = Path::new(env!("CARGO_BIN_EXE_baton"));
-    let runner = Kubelet::start(scene.kubernetes.client(), scene.namespace(), program, claims, logs.path());
-    scene.healthy("shop", &topology, &wish(export)).await;
-    (topology, scene, volume, logs, runner)
+    let runner = Kubelet::start(fixture.kubernetes.client(), fixture.namespace(), program, claims, logs.path());
+    fixture.healthy("shop", &topology, &spec(export)).await;
+    (topology, fixture, volume, logs, runner)
 }
 
 #[tokio::test]
 async fn old_primary_is_rebuilt_by_clone_and_becomes_a_replica() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let storage = Storage::start().await.unwrap();
     let bucket = storage.bucket("saved").unwrap();
     let endpoint = format!("https://127.0.0.1:{}", storage.port());
     let export =
         json!({ "s3": { "bucket": "saved", "endpoint": endpoint, "prefix": "mysql", "secretName": "storage" } });
-    let (mut topology, scene, volume, _logs, _runner) = stage("rebuild", &["--skip-replica-start=ON"], &export).await;
+    let (mut topology, fixture, volume, _logs, _runner) = stage("rebuild", &["--skip-replica-start=ON"], &export).await;
     let keys = json!({ "access-key-id": KEY_ID, "secret-access-key": KEY, "ca.crt": storage.certificate().unwrap() });
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "storage" }, "stringData": keys });
-    scene.kubernetes.apply("Secret", secret).await.unwrap();
-    let old = left_behind(&scene, &mut topology).await;
-    let primary = new_primary(&scene, &topology).await;
+    fixture.kubernetes.apply("Secret", secret).await.unwrap();
+    let old = left_behind(&fixture, &mut topology).await;
+    let primary = new_primary(&fixture, &topology).await;
     topology.servers[primary].query("INSERT INTO app.t VALUES (2)").await.unwrap();
     let began = std::time::Instant::now();
-    let seen = supervised(&scene, &mut topology, &old, rejoined).await;
+    let seen = supervised(&fixture, &mut topology, &old, rejoined).await;
     println!("a replica again {} ms after its return", began.elapsed().as_millis());
     let running: Vec<_> = seen.iter().filter(|rebuild| rebuild["state"] == "Running").collect();
     assert!(!running.is_empty() && seen.iter().all(|rebuild| rebuild["state"] != "Failed"), "{seen:#?}");
@@ -191,59 +191,59 @@ async fn old_primary_is_rebuilt_by_clone_and_becomes_a_replica() {
         running.iter().all(|rebuild| rebuild["donor"] == donor.as_str() && rebuild["began"] != Value::Null),
         "{seen:#?}"
     );
-    converged(&scene, &topology).await;
+    converged(&fixture, &topology).await;
     assert_eq!(discarded(&topology), 1);
     let files = |folder: &Path| std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().file_name()).collect();
     let (saved, volume): (Vec<_>, Vec<_>) = (files(&bucket.join("mysql")), files(volume.path()));
     assert!(saved.len() == 2 && volume.is_empty(), "a binary log and its manifest: {saved:?} {volume:?}");
-    assert!(!scene.log().contains("'baton'@"), "no statement with a password is logged");
+    assert!(!fixture.log().contains("'baton'@"), "no statement with a password is logged");
 }
 
 #[tokio::test]
 async fn next_leader_tracks_a_running_clone_without_restarting_it() {
-    let _calm = API_SERVER.read().await;
-    let (mut topology, mut scene, _volume, _logs, _runner) = stage("rebuild-killed", &SLOW, &volume()).await;
-    let old = left_behind(&scene, &mut topology).await;
-    let primary = new_primary(&scene, &topology).await;
+    let _shared = API_SERVER.read().await;
+    let (mut topology, mut fixture, _volume, _logs, _runner) = stage("rebuild-killed", &SLOW, &volume()).await;
+    let old = left_behind(&fixture, &mut topology).await;
+    let primary = new_primary(&fixture, &topology).await;
     topology.servers[primary].query("INSERT INTO app.t VALUES (2)").await.unwrap();
-    supervised(&scene, &mut topology, &old, copying).await;
+    supervised(&fixture, &mut topology, &old, copying).await;
     let secret = topology.servers[0]
         .value("SELECT COUNT(*) FROM performance_schema.processlist WHERE INFO LIKE '%IDENTIFIED BY ''baton''%'")
         .await
         .unwrap();
     assert_eq!(secret, "0", "the server shows no password");
     // The clone continues on the server without the operator.
-    scene.operator.signal(Signal::Kill).unwrap();
-    again(&mut scene).await;
-    let seen = supervised(&scene, &mut topology, &old, rejoined).await;
+    fixture.operator.signal(Signal::Kill).unwrap();
+    restart_operator(&mut fixture).await;
+    let seen = supervised(&fixture, &mut topology, &old, rejoined).await;
     assert!(seen.iter().all(|rebuild| rebuild["state"] != "Failed"), "{seen:#?}");
     assert_eq!(discarded(&topology), 1, "the clone must not be repeated");
-    converged(&scene, &topology).await;
+    converged(&fixture, &topology).await;
 }
 
 /// Kills the server during the clone, which leaves it empty and apparently free of errant transactions. The operator
 /// must leave it alone until a user has rebuilt it manually.
 #[tokio::test]
 async fn interrupted_clone_requires_a_manual_rebuild() {
-    let _calm = API_SERVER.read().await;
-    let (mut topology, scene, _volume, _logs, _runner) = stage("rebuild-broken", &SLOW, &volume()).await;
-    let old = left_behind(&scene, &mut topology).await;
-    let primary = new_primary(&scene, &topology).await;
+    let _shared = API_SERVER.read().await;
+    let (mut topology, fixture, _volume, _logs, _runner) = stage("rebuild-broken", &SLOW, &volume()).await;
+    let old = left_behind(&fixture, &mut topology).await;
+    let primary = new_primary(&fixture, &topology).await;
     topology.servers[primary].query("INSERT INTO app.t VALUES (2)").await.unwrap();
-    supervised(&scene, &mut topology, &old, copying).await;
+    supervised(&fixture, &mut topology, &old, copying).await;
     topology.servers[0].crash().unwrap();
-    let failed = async |scene: &Scene, _: &Topology| {
-        let found = quarantined(&scene.cluster("shop").await, &old);
+    let failed = async |fixture: &Fixture, _: &Topology| {
+        let found = quarantined(&fixture.cluster("shop").await, &old);
         found.is_some_and(|found| found["rebuild"]["state"] == "Failed" && found["rebuild"]["began"] != Value::Null)
     };
-    supervised(&scene, &mut topology, &old, failed).await;
+    supervised(&fixture, &mut topology, &old, failed).await;
     assert_eq!(
         topology.servers[0].value("SELECT @@gtid_executed").await.unwrap(),
         "",
         "the interrupted clone discarded the data"
     );
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert!(failed(&scene, &topology).await, "{}", scene.log_tail());
+    assert!(failed(&fixture, &topology).await, "{}", fixture.log_tail());
     let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_configuration";
     assert_eq!(topology.servers[0].value(channels).await.unwrap(), "0", "the empty server must not become a replica");
     assert_eq!(discarded(&topology), 1);
@@ -260,41 +260,41 @@ async fn interrupted_clone_requires_a_manual_rebuild() {
         // The last statement fails because the server shuts down after the clone.
         let _restarts = person.query_drop(statement).await;
     }
-    supervised(&scene, &mut topology, &old, rejoined).await;
-    converged(&scene, &topology).await;
+    supervised(&fixture, &mut topology, &old, rejoined).await;
+    converged(&fixture, &topology).await;
 }
 
 /// During the clone, a server with a different UUID takes over the old primary's address.
 #[tokio::test]
 async fn different_server_at_the_same_address_is_not_rebuilt() {
-    let _calm = API_SERVER.read().await;
-    let (mut topology, scene, _volume, _logs, _runner) = stage("rebuild-strange", &SLOW, &volume()).await;
-    let old = left_behind(&scene, &mut topology).await;
-    supervised(&scene, &mut topology, &old, copying).await;
+    let _shared = API_SERVER.read().await;
+    let (mut topology, fixture, _volume, _logs, _runner) = stage("rebuild-strange", &SLOW, &volume()).await;
+    let old = left_behind(&fixture, &mut topology).await;
+    supervised(&fixture, &mut topology, &old, copying).await;
     let folder = topology.servers[0].value("SELECT @@datadir").await.unwrap();
     topology.servers[0].crash().unwrap();
     std::fs::remove_file(Path::new(&folder).join("auto.cnf")).unwrap();
-    let strange = async |scene: &Scene, _: &Topology| {
-        let found = quarantined(&scene.cluster("shop").await, &old).unwrap_or_default();
+    let strange = async |fixture: &Fixture, _: &Topology| {
+        let found = quarantined(&fixture.cluster("shop").await, &old).unwrap_or_default();
         let message = found["rebuild"]["message"].as_str().unwrap_or_default();
         found["rebuild"]["state"] == "Failed"
             && message == format!("the primary or a server with another server_uuid now responds at {old}")
     };
-    supervised(&scene, &mut topology, &old, strange).await;
+    supervised(&fixture, &mut topology, &old, strange).await;
     let its_own = "SET GLOBAL super_read_only = OFF; CREATE DATABASE other; SET GLOBAL super_read_only = ON";
     topology.servers[0].query(its_own).await.unwrap();
     tokio::time::sleep(Duration::from_secs(7)).await;
-    assert!(strange(&scene, &topology).await, "{}", scene.log_tail());
+    assert!(strange(&fixture, &topology).await, "{}", fixture.log_tail());
     assert_eq!(topology.servers[0].value("SHOW DATABASES LIKE 'other'").await.unwrap(), "other");
     assert_eq!(topology.servers[0].value("SELECT @@super_read_only + 2 * @@offline_mode").await.unwrap(), "1");
 
     // Disabling rebuilds in the spec must clear the `rebuild` status.
     let never = json!({ "discovery": { "follow": false }, "failover": { "export": { "volumeClaimName": "saved" } } });
-    scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &never).await.unwrap();
-    let ended = async |scene: &Scene, _: &Topology| {
-        quarantined(&scene.cluster("shop").await, &old).unwrap_or_default()["rebuild"] == Value::Null
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &never).await.unwrap();
+    let ended = async |fixture: &Fixture, _: &Topology| {
+        quarantined(&fixture.cluster("shop").await, &old).unwrap_or_default()["rebuild"] == Value::Null
     };
-    supervised(&scene, &mut topology, &old, ended).await;
+    supervised(&fixture, &mut topology, &old, ended).await;
     assert_eq!(discarded(&topology), 1);
 }
 
@@ -302,13 +302,13 @@ async fn different_server_at_the_same_address_is_not_rebuilt() {
 /// automatically.
 #[tokio::test]
 async fn server_with_possibly_confirmed_writes_is_not_rebuilt() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers(None, &[]).await;
-    let scene = Scene::with("rebuild-possible", &["--job-image", "localhost/baton:test"]).await;
-    claim(&scene, "saved").await;
-    scene.healthy("shop", &topology, &wish(&volume())).await;
-    let old = super::quarantine::left_behind(&scene, &mut topology, 3).await;
-    let found = entry(&scene, &old, "the status shows why the rebuild waits", |found| {
+    let fixture = Fixture::with("rebuild-possible", &["--job-image", "localhost/baton:test"]).await;
+    claim(&fixture, "saved").await;
+    fixture.healthy("shop", &topology, &spec(&volume())).await;
+    let old = super::quarantine::left_behind(&fixture, &mut topology, 3).await;
+    let found = entry(&fixture, &old, "the status shows why the rebuild waits", |found| {
         found["rebuild"]["message"] != Value::Null
     })
     .await;

@@ -3,7 +3,7 @@
 use baton::testing::{process::run, series::Series};
 use serde_json::json;
 
-use super::scene::{API_SERVER, Scene, root, servers_of};
+use super::fixture::{API_SERVER, Fixture, root, servers_of};
 
 #[test]
 fn chart_accepts_the_released_values() {
@@ -17,18 +17,20 @@ fn chart_accepts_the_released_values() {
 
 #[tokio::test]
 async fn failover_works_with_tables_of_the_released_version() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers_of(Series::Mysql57, 1, &[]).await;
     topology.servers[0].query(include_str!("../released/6b150e1/tables.sql")).await.unwrap();
-    let scene = Scene::new("released").await;
+    let fixture = Fixture::new("released").await;
     let spec = json!({ "discovery": { "follow": false }, "detection": { "writeCanary": "On" } });
-    scene.healthy("shop", &topology, &spec).await;
+    fixture.healthy("shop", &topology, &spec).await;
     let advanced = async || topology.servers[1].value("SELECT SUM(beat > 8) FROM baton.canary").await.unwrap() == "1";
-    scene.until("the stored canary advances", advanced).await;
-    scene.until("the stored epoch is read", async || scene.cluster("shop").await.data["status"]["epoch"] == 1).await;
+    fixture.until("the stored canary advances", advanced).await;
+    fixture
+        .until("the stored epoch is read", async || fixture.cluster("shop").await.data["status"]["epoch"] == 1)
+        .await;
 
     topology.servers[0].crash().unwrap();
-    scene.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let epochs = "SELECT GROUP_CONCAT(epoch, ' ', old_primary ORDER BY epoch) FROM baton.epoch";
     let expected = format!("1 127.0.0.1:3301,2 {}", topology.servers[0].addr());
     assert_eq!(topology.servers[1].value(epochs).await.unwrap(), expected);

@@ -7,12 +7,12 @@ use baton::{
 use serde_json::{Value, json};
 
 use super::{
-    quarantine::again,
-    scene::{API_SERVER, Scene, servers, servers_of},
+    fixture::{API_SERVER, Fixture, servers, servers_of},
+    quarantine::restart_operator,
 };
 
 struct Shop {
-    scene: Scene,
+    fixture: Fixture,
     topology: Topology,
 }
 
@@ -21,12 +21,12 @@ impl Shop {
         let mut spec =
             json!({ "clusterName": "shop", "action": action, "server": self.server(server).addr().to_string() });
         spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        self.scene.ask("MysqlOperation", name, spec).await
+        self.fixture.ask("MysqlOperation", name, spec).await
     }
 
     async fn done(&self, name: &str, action: &str, server: usize, more: Value) {
         let status = self.does(name, action, server, more).await;
-        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.scene.log_tail());
+        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.fixture.log_tail());
         assert_eq!(status.get("message"), None, "{status:#}");
     }
 
@@ -66,11 +66,11 @@ impl Shop {
 
 #[tokio::test]
 async fn mysql_operations_change_replication_as_requested() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(3, &[]).await;
-    let scene = Scene::new("replication").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
-    let shop = Shop { scene, topology };
+    let fixture = Fixture::new("replication").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let shop = Shop { fixture, topology };
     shop.server(0).query("CREATE TABLE app.seen (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
 
     shop.done("below", "Relocate", 1, shop.source(2)).await;
@@ -99,7 +99,7 @@ async fn mysql_operations_change_replication_as_requested() {
             "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER <> 0";
         shop.server(3).value(text).await.unwrap() != "0"
     };
-    shop.scene.until("the applier thread stops", stopped).await;
+    shop.fixture.until("the applier thread stops", stopped).await;
     shop.done("skip", "SkipTransaction", 3, json!({})).await;
     shop.follows(3).await;
 
@@ -128,26 +128,26 @@ async fn mysql_operations_change_replication_as_requested() {
     shop.done("wait-not", "DisableSemiSyncSource", 0, json!({})).await;
 
     let spec = json!({ "clusterName": "nowhere", "action": "Detach", "server": "db:3306" });
-    let status = shop.scene.ask("MysqlOperation", "orphan", spec).await;
+    let status = shop.fixture.ask("MysqlOperation", "orphan", spec).await;
     assert!(status["message"].as_str().unwrap().contains("there is no MysqlCluster nowhere"), "{status:#}");
 }
 
 #[tokio::test]
 async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
-    let scene = Scene::new("moved-first").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
-    let shop = Shop { scene, topology };
+    let fixture = Fixture::new("moved-first").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let shop = Shop { fixture, topology };
     shop.done("below", "Relocate", 1, shop.source(2)).await;
     let to = shop.server(1).addr().to_string();
     let asked = |dry_run| json!({ "clusterName": "shop", "to": to, "dryRun": dry_run });
 
-    let status = shop.scene.ask("MysqlSwitchover", "dry", asked(true)).await;
+    let status = shop.fixture.ask("MysqlSwitchover", "dry", asked(true)).await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}");
     let checks = status["checks"].as_array().unwrap();
-    let told = checks.iter().find(|check| check["name"] == "TargetReplicates").unwrap()["detail"].as_str().unwrap();
-    assert!(told.contains("would first be repointed"), "{told}");
+    let detail = checks.iter().find(|check| check["name"] == "TargetReplicates").unwrap()["detail"].as_str().unwrap();
+    assert!(detail.contains("would first be repointed"), "{detail}");
     let sources = "SELECT CONCAT(HOST, ':', PORT) FROM performance_schema.replication_connection_configuration";
     assert_eq!(
         shop.server(1).value(sources).await.unwrap(),
@@ -155,8 +155,8 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
         "the servers must be unchanged"
     );
 
-    let status = shop.scene.ask("MysqlSwitchover", "move", asked(false)).await;
-    assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", shop.scene.log_tail());
+    let status = shop.fixture.ask("MysqlSwitchover", "move", asked(false)).await;
+    assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", shop.fixture.log_tail());
     assert_eq!(status["to"], json!(to));
 }
 
@@ -164,31 +164,31 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
 /// reset without that set being restored. The next leader must finish the operation.
 #[tokio::test]
 async fn interrupted_reset_of_errant_transactions_is_resumed() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
-    let scene = Scene::new("reset").await;
-    let mut wish = json!({ "discovery": { "follow": false } });
-    scene.healthy("shop", &topology, &wish).await;
-    let mut shop = Shop { scene, topology };
+    let fixture = Fixture::new("reset").await;
+    let mut cluster_spec = json!({ "discovery": { "follow": false } });
+    fixture.healthy("shop", &topology, &cluster_spec).await;
+    let mut shop = Shop { fixture, topology };
     shop.server(0).query("CREATE TABLE app.seen (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
     shop.follows(1).await;
     shop.stray(1, "INSERT INTO app.seen VALUES (1000)").await;
     assert!(shop.refused("early", "ResetErrant", 1, json!({})).await.contains("under maintenance"));
     let server = shop.server(1).addr().to_string();
-    wish["maintenance"] = json!([{ "servers": [server], "until": "2999-01-01T00:00:00Z", "reason": "reset" }]);
-    shop.scene.kubernetes.apply_cluster("shop", &shop.topology.addresses(), "accounts", &wish).await.unwrap();
+    cluster_spec["maintenance"] = json!([{ "servers": [server], "until": "2999-01-01T00:00:00Z", "reason": "reset" }]);
+    shop.fixture.kubernetes.apply_cluster("shop", &shop.topology.addresses(), "accounts", &cluster_spec).await.unwrap();
     shop.done("whole", "ResetErrant", 1, json!({})).await;
     assert_eq!(shop.extra(1).await, "");
     shop.follows(1).await;
 
     shop.stray(1, "INSERT INTO app.seen VALUES (1001)").await;
-    shop.scene.will_strike("KILL before:ResetGtids");
+    shop.fixture.arm_failpoint("KILL before:ResetGtids");
     let spec = json!({ "clusterName": "shop", "action": "ResetErrant", "server": server });
     let asked = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation", "metadata": { "name": "half" }, "spec": spec });
-    shop.scene.kubernetes.apply("MysqlOperation", asked).await.unwrap();
-    shop.scene.until("the operator died", async || shop.scene.has_struck()).await;
+    shop.fixture.kubernetes.apply("MysqlOperation", asked).await.unwrap();
+    shop.fixture.until("the operator died", async || shop.fixture.failpoint_fired()).await;
     shop.server(1).query("RESET BINARY LOGS AND GTIDS").await.unwrap();
-    again(&mut shop.scene).await;
+    restart_operator(&mut shop.fixture).await;
     let status = shop.does("half", "ResetErrant", 1, json!({})).await;
     let steps: Vec<_> = status["steps"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
     assert_eq!(
@@ -206,11 +206,11 @@ async fn interrupted_reset_of_errant_transactions_is_resumed() {
 
 /// Tests the operations that every server series supports.
 async fn replicas_are_moved(series: Series) {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers_of(series, 2, &[]).await;
-    let scene = Scene::new(&format!("moved-{}", series.name().replace('.', "-"))).await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
-    let shop = Shop { scene, topology };
+    let fixture = Fixture::new(&format!("moved-{}", series.name().replace('.', "-"))).await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let shop = Shop { fixture, topology };
     shop.server(0).query("CREATE TABLE app.seen (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
     shop.done("below", "Relocate", 1, shop.source(2)).await;
     shop.follows(1).await;

@@ -10,7 +10,7 @@ use baton::testing::{
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, servers};
+use super::fixture::{API_SERVER, Fixture, servers};
 
 async fn all_restart(topology: &mut Topology) {
     for server in &mut topology.servers {
@@ -27,14 +27,14 @@ fn problems(status: &Value, server: &str) -> String {
 
 #[tokio::test]
 async fn primary_is_made_writable_after_a_restart_of_all_servers() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     // Start the servers without replication, as docs/mysql.md recommends.
     let mut topology = servers(2, &["--skip-replica-start=ON"]).await;
-    let scene = Scene::new("restarted").await;
+    let fixture = Fixture::new("restarted").await;
     let kept = json!({ "mode": "SemiSync", "acks": 1 });
-    let wish = json!({ "discovery": { "follow": false }, "durability": kept });
-    scene.healthy("shop", &topology, &wish).await;
-    scene.condition("shop", "Durable", "True", "SemiSync").await;
+    let spec = json!({ "discovery": { "follow": false }, "durability": kept });
+    fixture.healthy("shop", &topology, &spec).await;
+    fixture.condition("shop", "Durable", "True", "SemiSync").await;
     let config = Config { writers: 4, rate: 25, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config.clone()).await.unwrap();
     assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
@@ -42,34 +42,34 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     // With the default `readOnlyPrimary: DetectOnly`, the operator only reports the read-only primary.
     all_restart(&mut topology).await;
     let primary = topology.servers[0].addr().to_string();
-    scene.condition("shop", "Writable", "False", "ReadOnly").await;
-    let told = async || {
-        let status = scene.cluster("shop").await.data["status"].clone();
+    fixture.condition("shop", "Writable", "False", "ReadOnly").await;
+    let reported = async || {
+        let status = fixture.cluster("shop").await.data["status"].clone();
         problems(&status, &primary).contains("failover.readOnlyPrimary is DetectOnly")
     };
-    scene.until("the status shows the reason", told).await;
-    assert!(scene.kubernetes.list("MysqlFailover").await.unwrap().is_empty());
+    fixture.until("the status shows the reason", reported).await;
+    assert!(fixture.kubernetes.list("MysqlFailover").await.unwrap().is_empty());
 
-    let wish = json!({
+    let spec = json!({
         "discovery": { "follow": false }, "durability": kept, "failover": { "readOnlyPrimary": "Automatic" },
     });
-    scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
     let (asked, at_us) = (Instant::now(), writers.mark("asked"));
-    let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     println!("writable {} ms after the spec change; {}", asked.elapsed().as_millis(), record["timings"]);
     assert_eq!((&record["oldPrimary"], &record["newPrimary"]), (&json!(primary), &json!(primary)), "{record}");
-    scene.condition("shop", "Writable", "True", "Writable").await;
-    scene.condition("shop", "Durable", "True", "SemiSync").await;
-    scene.condition("shop", "Replicating", "True", "Replicating").await;
+    fixture.condition("shop", "Writable", "True", "Writable").await;
+    fixture.condition("shop", "Durable", "True", "SemiSync").await;
+    fixture.condition("shop", "Replicating", "True", "Replicating").await;
     for replica in &topology.servers[1..] {
         let threads = "SELECT COUNT(*) FROM performance_schema.replication_connection_status AS c \
                        JOIN performance_schema.replication_applier_status AS a USING (channel_name) \
                        WHERE c.service_state = 'ON' AND a.service_state = 'ON'";
         // Poll, because a replica's receiver reconnects when semi-sync is enabled on it.
-        scene.until("receiver and applier run", async || replica.value(threads).await.unwrap() == "1").await;
+        fixture.until("receiver and applier run", async || replica.value(threads).await.unwrap() == "1").await;
     }
     let acknowledged = async || writers.history().longest_pause_ms(at_us).is_some();
-    scene.until("clients write again", acknowledged).await;
+    fixture.until("clients write again", acknowledged).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let history = writers.stop().await;
     let verdict = check(&config, topology.servers[0].addr(), &history).await.unwrap();
@@ -79,9 +79,9 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     // The operator does this only once per cooldown period. A primary that becomes read-only again was either set so on
     // purpose or needs a user's attention.
     topology.servers[0].query("SET GLOBAL super_read_only = ON").await.unwrap();
-    let told = async || {
-        let status = scene.cluster("shop").await.data["status"].clone();
+    let reported = async || {
+        let status = fixture.cluster("shop").await.data["status"].clone();
         problems(&status, &primary).contains("MysqlFailover shop-1 recently tried to make the primary writable")
     };
-    scene.until("the status shows the reason", told).await;
+    fixture.until("the status shows the reason", reported).await;
 }

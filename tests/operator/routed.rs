@@ -15,39 +15,39 @@ use baton::testing::{
 };
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, curl, servers_apart, servers_of};
+use super::fixture::{API_SERVER, Fixture, curl, servers_apart, servers_of};
 
 const NAME: &str = "shop.db.example";
 
-async fn apply(scene: &Scene, topology: &Topology, names: &NameServer, proxy: Option<&Proxy>) {
+async fn apply(fixture: &Fixture, topology: &Topology, names: &NameServer, proxy: Option<&Proxy>) {
     let [name, algorithm, secret] = KEY;
     let data = json!({ "name": name, "algorithm": algorithm, "secret": secret });
     let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "dns" }, "stringData": data });
-    scene.kubernetes.apply("Secret", key).await.unwrap();
+    fixture.kubernetes.apply("Secret", key).await.unwrap();
     let dns = json!({ "server": names.addr(), "zone": "db.example", "ttl": "1s", "tsigSecretName": "dns" });
     let edge = |proxy: &Proxy| json!({ "name": "edge", "haproxy": { "address": proxy.admin, "server": SERVER } });
     let proxies: Vec<_> = proxy.map(edge).into_iter().collect();
     let routing = json!({ "dns": dns, "proxies": proxies });
-    let wish = json!({ "domain": NAME, "discovery": { "follow": false }, "routing": routing });
-    scene.healthy("shop", topology, &wish).await;
+    let spec = json!({ "domain": NAME, "discovery": { "follow": false }, "routing": routing });
+    fixture.healthy("shop", topology, &spec).await;
 }
 
 /// Waits until the DNS name points to `host`, and prints the time elapsed since `since`.
-async fn leads(scene: &Scene, names: &NameServer, host: &str, since: Instant) {
+async fn points_to(fixture: &Fixture, names: &NameServer, host: &str, since: Instant) {
     let wanted = format!("{NAME}. 1 A {host}");
-    scene.until(&format!("{NAME} points to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
+    fixture.until(&format!("{NAME} points to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
     println!("{NAME} points to {host} after {} ms", since.elapsed().as_millis());
 }
 
 #[tokio::test]
 async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (mut topology, names) = (servers_apart().await, NameServer::start().await.unwrap());
-    let scene = Scene::new("routed").await;
-    let path = format!("/clusters/{}/shop/primary", scene.namespace());
-    let mut proxy = Proxy::start(&topology.addresses(), &scene.metrics, &path).await.unwrap();
-    apply(&scene, &topology, &names, Some(&proxy)).await;
-    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let fixture = Fixture::new("routed").await;
+    let path = format!("/clusters/{}/shop/primary", fixture.namespace());
+    let mut proxy = Proxy::start(&topology.addresses(), &fixture.metrics, &path).await.unwrap();
+    apply(&fixture, &topology, &names, Some(&proxy)).await;
+    points_to(&fixture, &names, "127.0.0.1", Instant::now()).await;
 
     // Half of the clients use the listener that the operator updates. The other half use the listener that finds the
     // primary through health checks.
@@ -64,7 +64,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
 
     let (old, since) = (topology.servers[0].addr().to_string(), Instant::now());
     let (at_us, at_other_us) = (first.mark("switchover"), second.mark("switchover"));
-    let status = scene.switch_over("tonight").await;
+    let status = fixture.switch_over("tonight").await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}");
     let new = status["to"].as_str().unwrap().to_owned();
     for (writers, at_us, how) in [(&first, at_us, "the operator updates"), (&second, at_other_us, "uses health checks")]
@@ -72,7 +72,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
         let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(20)).await.expect(how);
         println!("a proxy that {how}: first write to the new primary after {} ms", (again - at_us) / 1000);
     }
-    leads(&scene, &names, new.rsplit_once(':').unwrap().0, since).await;
+    points_to(&fixture, &names, new.rsplit_once(':').unwrap().0, since).await;
     for writers in [&first, &second] {
         let verdict = writers.check_now(&new.parse().unwrap()).await.unwrap();
         assert!(verdict.lost.is_empty(), "a switchover loses nothing: {verdict:?}");
@@ -83,14 +83,14 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     proxy.stop();
     let since = Instant::now();
     topology.servers[index].crash().unwrap();
-    let record = scene.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let last = record["newPrimary"].as_str().unwrap().to_owned();
-    leads(&scene, &names, last.rsplit_once(':').unwrap().0, since).await;
-    scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
+    points_to(&fixture, &names, last.rsplit_once(':').unwrap().0, since).await;
+    fixture.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
     let at_us = first.mark("the proxy is back");
     proxy.restart().await.unwrap();
-    assert!(first.written_elsewhere(&new, at_us, Duration::from_secs(20)).await.is_some(), "{}", scene.log_tail());
-    scene.condition("shop", "Stalled", "False", "Served").await;
+    assert!(first.written_elsewhere(&new, at_us, Duration::from_secs(20)).await.is_some(), "{}", fixture.log_tail());
+    fixture.condition("shop", "Stalled", "False", "Served").await;
 
     let at = topology.servers.iter().find(|server| server.addr().to_string() == last).unwrap().addr().clone();
     for (writers, config) in [(first, told), (second, asks)] {
@@ -105,11 +105,11 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
 /// connection.
 #[tokio::test]
 async fn clients_follow_the_primary_through_mysql_router() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (mut topology, names) = (servers_apart().await, NameServer::start_for_everybody().await.unwrap());
-    let scene = Scene::new("router").await;
-    apply(&scene, &topology, &names, None).await;
-    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let fixture = Fixture::new("router").await;
+    apply(&fixture, &topology, &names, None).await;
+    points_to(&fixture, &names, "127.0.0.1", Instant::now()).await;
     let old = topology.servers[0].addr().clone();
     let asked = names.addr().rsplit_once(':').unwrap().0;
     let router = Router::start(&format!("{NAME}:{}", old.port()), asked).await.unwrap();
@@ -128,44 +128,45 @@ async fn clients_follow_the_primary_through_mysql_router() {
 /// The keys have the same layout as orchestrator's, so that existing consumers keep working.
 #[tokio::test]
 async fn consul_keys_point_to_the_primary() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let consul = Consul::start().await.unwrap().expect("Consul needs micromamba");
-    let (mut topology, scene) = (servers_apart().await, Scene::new("keys").await);
+    let (mut topology, fixture) = (servers_apart().await, Fixture::new("keys").await);
     let key = format!("{}shop", consul::PREFIX);
     consul.write(&key, "10.0.0.1:3306").unwrap();
     let secret = |token: &str| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "consul" }, "stringData": { "token": token } });
-    scene.kubernetes.apply("Secret", secret("4f1a2b3c-0000-4000-8000-000000000009")).await.unwrap();
-    let wish = json!({ "url": consul.url, "secretName": "consul" });
-    scene.healthy("shop", &topology, &json!({ "routing": { "consul": wish } })).await;
-    let told = scene.condition("shop", "Stalled", "True", "KeysNotUpdated").await;
+    fixture.kubernetes.apply("Secret", secret("4f1a2b3c-0000-4000-8000-000000000009")).await.unwrap();
+    let spec = json!({ "url": consul.url, "secretName": "consul" });
+    fixture.healthy("shop", &topology, &json!({ "routing": { "consul": spec } })).await;
+    let told = fixture.condition("shop", "Stalled", "True", "KeysNotUpdated").await;
     assert!(told["message"].as_str().unwrap().contains(&consul.url), "{told}");
-    scene.kubernetes.apply("Secret", secret(consul::TOKEN)).await.unwrap();
+    fixture.kubernetes.apply("Secret", secret(consul::TOKEN)).await.unwrap();
 
-    let leads = async |to: &str| {
+    let points_to = async |to: &str| {
         let (host, port) = to.rsplit_once(':').unwrap();
         let parts = [("", to), ("/hostname", host), ("/port", port), ("/ipv4", host), ("/ipv6", "")];
-        let tells = |(part, value): &(&str, &str)| consul.read(&format!("{key}{part}")).as_deref() == Some(*value);
+        let matches_key =
+            |(part, value): &(&str, &str)| consul.read(&format!("{key}{part}")).as_deref() == Some(*value);
         let since = Instant::now();
-        scene.until(&format!("{key} points to {to}"), async || parts.iter().all(tells)).await;
+        fixture.until(&format!("{key} points to {to}"), async || parts.iter().all(matches_key)).await;
         println!("{key} points to {to} after {} ms", since.elapsed().as_millis());
     };
-    leads(&topology.servers[0].addr().to_string()).await;
+    points_to(&topology.servers[0].addr().to_string()).await;
     topology.servers[0].crash().unwrap();
-    let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
-    leads(record["newPrimary"].as_str().unwrap()).await;
+    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    points_to(record["newPrimary"].as_str().unwrap()).await;
     consul.write(&key, "other-host:3306").unwrap();
-    leads(record["newPrimary"].as_str().unwrap()).await;
+    points_to(record["newPrimary"].as_str().unwrap()).await;
 }
 
 #[tokio::test]
 async fn routing_drift_is_repaired_and_update_failures_are_reported() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (topology, names) = (servers_apart().await, NameServer::start().await.unwrap());
-    let scene = Scene::new("misrouted").await;
-    let path = format!("/clusters/{}/shop/primary", scene.namespace());
-    let mut proxy = Proxy::start(&topology.addresses(), &scene.metrics, &path).await.unwrap();
-    apply(&scene, &topology, &names, Some(&proxy)).await;
-    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let fixture = Fixture::new("misrouted").await;
+    let path = format!("/clusters/{}/shop/primary", fixture.namespace());
+    let mut proxy = Proxy::start(&topology.addresses(), &fixture.metrics, &path).await.unwrap();
+    apply(&fixture, &topology, &names, Some(&proxy)).await;
+    points_to(&fixture, &names, "127.0.0.1", Instant::now()).await;
     let told = proxy.told.clone();
     let client = async || {
         let config = Config::new(vec![told.clone()]);
@@ -177,7 +178,7 @@ async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     // The health check endpoints report which server is the primary and which replicas can serve reads.
     let asked = |part: &str, server: usize| {
         let addr = topology.servers[server].addr();
-        let url = format!("http://{}/clusters/{}/shop/{part}/{addr}", scene.metrics, scene.namespace());
+        let url = format!("http://{}/clusters/{}/shop/{part}/{addr}", fixture.metrics, fixture.namespace());
         curl(&["-s", "-o", "/dev/null", "-w", "%{http_code}", &url]).unwrap()
     };
     let answers = [0, 1, 2].map(|server| (asked("primary", server), asked("replica", server)));
@@ -188,42 +189,42 @@ async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     proxy.restart().await.unwrap();
     assert!(client().await);
     names.change(NAME, "192.0.2.9").unwrap();
-    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    points_to(&fixture, &names, "127.0.0.1", Instant::now()).await;
 
     // Use a TSIG key that the DNS server rejects, and then a server name that the proxy does not have.
     let wrong = json!({ "name": "baton", "algorithm": "hmac-sha256", "secret": "d3Jvbmc=" });
     let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "dns" }, "stringData": wrong });
-    scene.kubernetes.apply("Secret", key).await.unwrap();
-    let told = scene.condition("shop", "Stalled", "True", "DnsNotUpdated").await;
+    fixture.kubernetes.apply("Secret", key).await.unwrap();
+    let told = fixture.condition("shop", "Stalled", "True", "DnsNotUpdated").await;
     assert!(told["message"].as_str().unwrap().contains(names.addr()), "{told}");
     assert_eq!(
-        scene.condition("shop", "FailoverReady", "True", "Ready").await["status"],
+        fixture.condition("shop", "FailoverReady", "True", "Ready").await["status"],
         "True",
         "failover must not depend on DNS"
     );
     let proxies = json!([{ "name": "edge", "haproxy": { "address": proxy.admin, "server": "told/other" } }]);
-    let wish = json!({ "discovery": { "follow": false }, "routing": { "proxies": proxies } });
-    scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
-    let told: Value = scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
+    let spec = json!({ "discovery": { "follow": false }, "routing": { "proxies": proxies } });
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
+    let told: Value = fixture.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
     assert!(told["message"].as_str().unwrap().contains("has no backend server told/other;"), "{told}");
 }
 
 #[tokio::test]
 async fn second_cluster_does_not_take_a_dns_name_that_points_to_the_first() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (first, second) = tokio::join!(servers_of(Series::Mysql57, 1, &[]), servers_of(Series::Mysql57, 0, &[]));
-    let (scene, names) = (Scene::new("contested-name").await, NameServer::start().await.unwrap());
-    apply(&scene, &first, &names, None).await;
-    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let (fixture, names) = (Fixture::new("contested-name").await, NameServer::start().await.unwrap());
+    apply(&fixture, &first, &names, None).await;
+    points_to(&fixture, &names, "127.0.0.1", Instant::now()).await;
 
     // A DNS record has no port, so the second cluster needs another host name.
     let server = ServerAddr::new("localhost", second.servers[0].addr().port()).unwrap();
     let dns = json!({ "server": names.addr(), "zone": "db.example", "name": NAME, "tsigSecretName": "dns" });
-    scene
+    fixture
         .kubernetes
         .apply_cluster("other", &[server], "accounts", &json!({ "routing": { "dns": dns } }))
         .await
         .unwrap();
-    scene.condition("other", "Stalled", "True", "DuplicateRoute").await;
+    fixture.condition("other", "Stalled", "True", "DuplicateRoute").await;
     assert_eq!(names.records(NAME), [format!("{NAME}. 1 A 127.0.0.1")]);
 }

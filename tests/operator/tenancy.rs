@@ -21,7 +21,7 @@ use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 
 use self::installation::{Installation, Team};
-use super::scene::{API_SERVER, PATIENCE, curl, servers_of};
+use super::fixture::{API_SERVER, TIMEOUT, curl, servers_of};
 
 fn spec(servers: &[ServerAddr], secret: &str, proxy: Option<&str>) -> Value {
     let servers: Vec<_> = servers.iter().map(|addr| json!({ "host": addr.host(), "port": addr.port() })).collect();
@@ -84,7 +84,7 @@ async fn claim_without_credentials(a: &Team, servers: &[ServerAddr]) {
 
 #[tokio::test]
 async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (of_a, mut of_b) = tokio::join!(servers_of(Series::Mysql57, 0, &[]), servers_of(Series::Mysql57, 1, &[]));
     let (old, new) = (of_b.servers[0].addr().clone(), of_b.servers[1].addr().clone());
     let proxy = Proxy::start(&[], "127.0.0.1:1", "/").await.unwrap();
@@ -96,7 +96,7 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
     baton.condition(&a, "wrong-secret", "Ready", "WrongCredentials").await;
     b.apply("MysqlCluster", "shop", json!({ "spec": spec(&of_b.addresses(), "accounts", Some(&proxy.admin)) })).await;
     baton.condition(&b, "shop", "FailoverReady", "Ready").await;
-    baton.until("routed to B's primary", PATIENCE, async || points_to(&proxy, &old)).await;
+    baton.until("routed to B's primary", TIMEOUT, async || points_to(&proxy, &old)).await;
     for hint in ["shop".to_owned(), old.to_string()] {
         assert_eq!(baton.api(&format!("master/{hint}"))["Key"]["Port"], old.port(), "{hint}");
     }
@@ -115,10 +115,10 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
     assert_eq!([code(&baton.metrics).unwrap(), code(&baton.health).unwrap()], ["200", "404"]);
 
     baton.operator.signal(Signal::Terminate).unwrap();
-    assert_eq!(baton.operator.ended(PATIENCE).await, Some(0));
+    assert_eq!(baton.operator.ended(TIMEOUT).await, Some(0));
     baton.restart();
     baton
-        .until("the route conflict is logged after the restart", PATIENCE, async || {
+        .until("the route conflict is logged after the restart", TIMEOUT, async || {
             baton.log().contains("points to a server of")
         })
         .await;
@@ -127,10 +127,10 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
     let started = Instant::now();
     let failover = async {
         let halfway = async || a.admin.get("MysqlFailover", "request-1002").await.unwrap().is_some();
-        baton.until("half of the requests created", PATIENCE * 5, halfway).await;
+        baton.until("half of the requests created", TIMEOUT * 5, halfway).await;
         let killed = Instant::now();
         of_b.servers[0].crash().unwrap();
-        baton.until("routed to B's new primary", PATIENCE, async || points_to(&proxy, &new)).await;
+        baton.until("routed to B's new primary", TIMEOUT, async || points_to(&proxy, &new)).await;
         println!("B's clients reach the new primary {} ms after the kill", killed.elapsed().as_millis());
     };
     tokio::join!(request_for_a_missing_cluster(&a), failover);
@@ -140,7 +140,7 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         refused(&a).await == 2000
     };
-    baton.until("all requests refused", PATIENCE * 5, all_refused).await;
+    baton.until("all requests refused", TIMEOUT * 5, all_refused).await;
     println!("2,000 requests created after {created:?} and refused after {:?}", started.elapsed());
     baton.condition(&b, "shop", "Stalled", "Served").await;
 }

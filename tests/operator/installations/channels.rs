@@ -20,12 +20,12 @@ pub async fn create_events(site: &Site) {
 pub async fn assert_events_run_on(site: &Site, primary: usize, others: &[usize]) {
     let ticks = format!("SELECT COUNT(*) FROM app.ticks WHERE server = {}", primary + 1);
     let before = site.value(primary, &ticks).await;
-    site.scene.until("running the event", async || site.value(primary, &ticks).await != before).await;
+    site.fixture.until("running the event", async || site.value(primary, &ticks).await != before).await;
     let enabled =
         "SELECT GROUP_CONCAT(EVENT_NAME, ' ', DEFINER) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
     assert_eq!(site.value(primary, enabled).await, "tick app@%");
     for other in others {
-        site.scene.until("disabled elsewhere", async || site.value(*other, enabled).await.is_empty()).await;
+        site.fixture.until("disabled elsewhere", async || site.value(*other, enabled).await.is_empty()).await;
     }
 }
 

@@ -5,12 +5,12 @@ use baton::testing::{series::Series, topology::Options};
 use serde_json::{Value, json};
 
 use super::site::{Site, assert_mentions, three};
-use crate::scene::{Scene, curl};
+use crate::fixture::{Fixture, curl};
 
-async fn apply(scene: &Scene, kind: &str, name: &str, spec: &Value) {
+async fn apply(fixture: &Fixture, kind: &str, name: &str, spec: &Value) {
     let object =
         json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
-    scene.kubernetes.apply(kind, object).await.unwrap();
+    fixture.kubernetes.apply(kind, object).await.unwrap();
 }
 
 #[tokio::test]
@@ -38,11 +38,11 @@ async fn no_query_publishes_a_password() {
             .iter()
             .all(|it| status.contains(it))
     };
-    site.scene.until("reporting the queries", reported).await;
-    let events = json!(site.scene.kubernetes.list("Event").await.unwrap()).to_string();
-    let api = curl(&["-sf", &format!("http://{}/api/all-instances", site.scene.api)]).unwrap();
+    site.fixture.until("reporting the queries", reported).await;
+    let events = json!(site.fixture.kubernetes.list("Event").await.unwrap()).to_string();
+    let api = curl(&["-sf", &format!("http://{}/api/all-instances", site.fixture.api)]).unwrap();
     assert!(api.contains("europe"), "{api}");
-    for published in [events, api, site.scene.log()] {
+    for published in [events, api, site.fixture.log()] {
         assert!(!published.contains(PASSWORD), "{published}");
     }
 }
@@ -54,17 +54,17 @@ async fn a_tls_fallback_and_an_unused_ca_are_reported() {
     site.set_secret(json!({ "username": "baton", "password": "baton", "ca.crt": include_str!("../other-ca.crt") }))
         .await;
     site.watch(json!({ "tls": { "caSecretName": "accounts" } })).await;
-    let found = site.scene.condition("shop", "TlsVerified", "False", "Plaintext").await;
+    let found = site.fixture.condition("shop", "TlsVerified", "False", "Plaintext").await;
     assert_mentions(&found, &[&site.addr(0), "the server does not support TLS", "tls.caSecretName is ignored"]);
     assert_mentions(&site.doctor(), &["warning Plaintext", "warning UnlimitedDiscovery"]);
     site.watch(json!({ "tls": { "mode": "Disabled" } })).await;
-    site.scene.condition("shop", "TlsVerified", "False", "Disabled").await;
+    site.fixture.condition("shop", "TlsVerified", "False", "Disabled").await;
 }
 
 #[tokio::test]
 async fn invalid_names_and_networks_are_refused_with_a_condition() {
     let site = Site::start("invalid-names", Options { replicas: 0, ..three(Series::Mysql80, &[]) }).await;
-    let (name, closed) = ("../../b/secrets/x", crate::scene::free_address());
+    let (name, closed) = ("../../b/secrets/x", crate::fixture::free_address());
     let proxysql = json!({ "address": closed, "secretName": name, "writerHostgroup": 1 });
     let dns = json!({ "server": closed, "zone": "example", "name": "a.example", "tsigSecretName": name });
     for (field, spec) in [
@@ -78,45 +78,45 @@ async fn invalid_names_and_networks_are_refused_with_a_condition() {
         ("discovery.networks", json!({ "discovery": { "networks": [name] } })),
     ] {
         site.watch(spec).await;
-        site.scene.condition("shop", "Stalled", "True", "InvalidSpec").await;
+        site.fixture.condition("shop", "Stalled", "True", "InvalidSpec").await;
         let message = format!("{field}: {name:?} is not");
         let reported = async || site.condition("Stalled").await["message"].as_str().unwrap().contains(&message);
-        site.scene.until(&message, reported).await;
-        site.scene.condition("shop", "Writable", "True", "Writable").await;
+        site.fixture.until(&message, reported).await;
+        site.fixture.condition("shop", "Writable", "True", "Writable").await;
     }
     site.set_secret(json!({ "username": "baton", "password": "baton", "ca.crt": include_str!("../other-ca.crt") }))
         .await;
     site.watch(json!({ "tls": { "mode": "Required", "caSecretName": "accounts" } })).await;
-    site.scene.condition("shop", "Stalled", "False", "Served").await;
-    site.scene.condition("shop", "TlsVerified", "False", "CaNotUsed").await;
+    site.fixture.condition("shop", "Stalled", "False", "Served").await;
+    site.fixture.condition("shop", "TlsVerified", "False", "CaNotUsed").await;
 }
 
 #[tokio::test]
 async fn user_supplied_audit_authors_are_unverified_and_deletions_are_logged() {
     let site = Site::start("forged-audit", Options { replicas: 0, ..three(Series::Mysql57, &[]) }).await;
     site.watch(json!({})).await;
-    let scene = &site.scene;
-    scene.condition("shop", "Writable", "True", "Writable").await;
+    let fixture = &site.fixture;
+    fixture.condition("shop", "Writable", "True", "Writable").await;
     let change = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann at 192.0.2.7" });
-    apply(scene, "MysqlRegistration", "shop", &json!({ "changes": [change] })).await;
-    scene.ask("MysqlSwitchover", "forged", json!({ "clusterName": "shop", "requestedBy": "bob" })).await;
+    apply(fixture, "MysqlRegistration", "shop", &json!({ "changes": [change] })).await;
+    fixture.ask("MysqlSwitchover", "forged", json!({ "clusterName": "shop", "requestedBy": "bob" })).await;
     let marked = async || {
-        let audit = curl(&["-sf", &format!("http://{}/api/audit", scene.api)]).unwrap_or_default();
+        let audit = curl(&["-sf", &format!("http://{}/api/audit", fixture.api)]).unwrap_or_default();
         let audit: Vec<Value> = serde_json::from_str(&audit).unwrap_or_default();
         let messages = || audit.iter().map(|entry| entry["Message"].as_str().unwrap());
         let has = |by: &str| messages().any(|it| it.contains(by) && it.ends_with(" (author unverified)"));
         has("requested by ann") && has("requested by bob")
     };
-    scene.until("marking both authors", marked).await;
+    fixture.until("marking both authors", marked).await;
 
-    scene.kubernetes.delete("MysqlRegistration", "shop").await.unwrap();
-    scene.kubernetes.delete("MysqlSwitchover", "forged").await.unwrap();
+    fixture.kubernetes.delete("MysqlRegistration", "shop").await.unwrap();
+    fixture.kubernetes.delete("MysqlSwitchover", "forged").await.unwrap();
     let logged = async || {
-        let lines: Vec<Value> = scene.log().lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let lines: Vec<Value> = fixture.log().lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let has = |message: &str, by: &str| {
             lines.iter().any(|line| line["message"] == message && line["author"] == by && line["verified"] == false)
         };
         ["ann at 192.0.2.7", "bob"].iter().all(|by| has("audit entry added", by) && has("audit entry removed", by))
     };
-    scene.until("logging the entries and their removal", logged).await;
+    fixture.until("logging the entries and their removal", logged).await;
 }

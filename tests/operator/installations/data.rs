@@ -4,13 +4,13 @@ use baton::testing::series::Series;
 use serde_json::json;
 
 use super::site::{Site, assert_mentions, semi_sync, three};
-use crate::scene::{Scene, request};
+use crate::fixture::{Fixture, request};
 
 #[tokio::test]
 async fn two_installations_cannot_both_promote() {
     let mut site = Site::start("first-installation", three(Series::Mysql57, &[])).await;
     site.ready(site.preferring(1)).await;
-    let second = Scene::new("second-installation").await;
+    let second = Fixture::new("second-installation").await;
     second.kubernetes.apply_cluster("shop", &[], "accounts", &site.preferring(2)).await.unwrap();
     let refused = second.condition("shop", "FailoverReady", "False", "OtherOwner").await;
     assert_mentions(&refused["message"], &["another MysqlCluster", "baton.owner"]);
@@ -35,7 +35,7 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
 
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     for replica in [1, 2] {
-        assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.scene.log_tail());
+        assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.fixture.log_tail());
     }
     assert_mentions(
         &site.failover_ready("False", "CannotFence").await,
@@ -44,10 +44,10 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
 
     site.watch(json!({ "failover": { "dataLoss": "Accept" } })).await;
     site.kill(1);
-    site.scene.until("seen as down", async || site.status().await["answering"] == "1/3").await;
+    site.fixture.until("seen as down", async || site.status().await["answering"] == "1/3").await;
     let mut forced = request("forced", "shop", None);
     forced["spec"]["goneServers"] = json!([site.addr(0), site.addr(1)]);
-    site.scene.kubernetes.apply("MysqlFailover", forced).await.unwrap();
+    site.fixture.kubernetes.apply("MysqlFailover", forced).await.unwrap();
     let record = site.failover(0, "Succeeded").await;
     assert!(record["lost"]["known"] == "Unknown" || record["lost"]["known"] == "AtLeast", "{record:#}");
 }
@@ -66,7 +66,7 @@ async fn newer_replica_with_all_data_is_promoted_over_older_lagging_one() {
     site.switch_over(1).await;
     // MySQL 5.7 does not know the default collation of 8.0.
     site.sql(1, "CREATE DATABASE upgraded").await;
-    site.scene.until("broken", async || !site.follows(0, 1).await).await;
+    site.fixture.until("broken", async || !site.follows(0, 1).await).await;
     site.write(1, 5).await;
     site.replicated(1, &[2]).await;
     let rows = site.rows(1).await;

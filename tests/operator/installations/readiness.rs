@@ -11,9 +11,9 @@ async fn binlog_readers_are_not_servers() {
     let mut site = Site::start("readers", three(Series::Mysql80, &[])).await;
     (0..4).for_each(|_| site.add_reader(0));
     let dumps = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
-    site.scene.until("reading", async || site.value(0, dumps).await == "6").await;
+    site.fixture.until("reading", async || site.value(0, dumps).await == "6").await;
     site.ready(json!({})).await;
-    site.scene.until("showing readers", async || site.status().await["binlogReaders"] == json!(["127.0.0.1"])).await;
+    site.fixture.until("showing readers", async || site.status().await["binlogReaders"] == json!(["127.0.0.1"])).await;
     assert_eq!(site.status().await["answering"], "3/3");
     assert_eq!(site.condition("Replicating").await["status"], "True");
 
@@ -30,7 +30,7 @@ async fn a_working_account_is_kept(name: &str, series: Series, password: &str) {
 
     let new = site.fail_over(0).await;
     site.replicated(new, &[3 - new]).await;
-    assert!(!site.scene.log().contains(&password[..8]));
+    assert!(!site.fixture.log().contains(&password[..8]));
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn equal_server_ids_and_failing_queries_are_reported() {
     site.ready(json!({})).await;
     site.sql(2, "SET GLOBAL server_id=2").await;
     let names_it = async || site.condition("FailoverReady").await.to_string().contains("server_id 2");
-    site.scene.until("naming the server_id", names_it).await;
+    site.fixture.until("naming the server_id", names_it).await;
     assert_eq!(site.condition("FailoverReady").await["status"], "False");
     site.sql(2, "SET GLOBAL server_id=3").await;
     site.failover_ready("True", "Ready").await;
@@ -103,7 +103,7 @@ async fn equal_server_ids_and_failing_queries_are_reported() {
         let text = site.condition("FailoverReady").await.to_string();
         text.contains("region is unknown") && text.contains("NoCandidate")
     };
-    site.scene.until("naming the region", names_it).await;
+    site.fixture.until("naming the region", names_it).await;
     assert_mentions(&site.condition("FailoverReady").await, &["False", "app.places"]);
 }
 
@@ -126,8 +126,8 @@ async fn query_results_are_trimmed_and_failures_are_reported() {
     let queries =
         json!({ "domain": "SELECT CONCAT('shop.db.example', CHAR(9))", "promotionRule": "SELECT 'candidate'" });
     site.watch(json!({ "queries": queries })).await;
-    site.scene.until("showing the domain", async || site.status().await["domain"] == "shop.db.example").await;
-    let warning = site.scene.condition("shop", "SpecWarning", "True", "QueryFailed").await;
+    site.fixture.until("showing the domain", async || site.status().await["domain"] == "shop.db.example").await;
+    let warning = site.fixture.condition("shop", "SpecWarning", "True", "QueryFailed").await;
     assert_mentions(&warning, &["queries.promotionRule", "must_not"]);
     site.failover_ready("True", "Ready").await;
 
@@ -136,14 +136,15 @@ async fn query_results_are_trimmed_and_failures_are_reported() {
         .await;
     let errors = ["no_such_db.heartbeat", "no_such_db.rules"];
     let names_both = async || {
-        let text =
-            crate::scene::condition(&site.scene.cluster("shop").await, "SpecWarning").unwrap_or_default().to_string();
+        let text = crate::fixture::condition(&site.fixture.cluster("shop").await, "SpecWarning")
+            .unwrap_or_default()
+            .to_string();
         errors.iter().all(|error| text.contains(error))
     };
-    site.scene.until("naming both queries", names_both).await;
+    site.fixture.until("naming both queries", names_both).await;
     assert_mentions(&site.doctor(), &[&errors[..], &["QueryFailed"][..]].concat());
 
     site.watch(json!({})).await;
     let cleared = async || !site.status().await["conditions"].to_string().contains("SpecWarning");
-    site.scene.until("without the warning", cleared).await;
+    site.fixture.until("without the warning", cleared).await;
 }

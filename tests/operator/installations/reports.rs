@@ -26,7 +26,7 @@ async fn channels_without_auto_position_are_reported() {
     }
     site.watch(json!({})).await;
     let named = async || site.status().await["conditions"].to_string().contains("GTID");
-    site.scene.until("naming the setting", named).await;
+    site.fixture.until("naming the setting", named).await;
     assert_eq!(site.condition("FailoverReady").await["status"], "False");
     assert_mentions(&site.doctor(), &["AUTO_POSITION"]);
 }
@@ -39,7 +39,7 @@ async fn a_delayed_replica_does_not_hold_up_the_failover_and_keeps_its_delay() {
     site.change(2, "SOURCE_DELAY=3600").await;
     site.replicated(0, &[1]).await;
     assert_eq!(site.fail_over(0).await, 1);
-    site.scene.until("following", async || site.follows(2, 1).await).await;
+    site.fixture.until("following", async || site.follows(2, 1).await).await;
     assert_eq!(site.channel(2, 1, "SQL_Delay").await.as_deref(), Some("3600"));
 }
 
@@ -53,7 +53,7 @@ async fn active_and_passive_co_primaries_switch_over_with_one_writer() {
     site.switch_over(1).await;
     site.replicated(1, &[0]).await;
     assert_eq!(site.value(0, "SELECT @@super_read_only").await, "1");
-    site.scene.until("complete", async || site.rows(2).await == site.rows(1).await).await;
+    site.fixture.until("complete", async || site.rows(2).await == site.rows(1).await).await;
 }
 
 /// <https://github.com/signal18/replication-manager/issues/353>
@@ -98,7 +98,7 @@ async fn a_long_statement_does_not_turn_a_switchover_into_an_outage() {
     let update =
         tokio::spawn(async move { client.query_drop("UPDATE app.t SET id = id + SLEEP(120) WHERE id = 1").await });
     let sleeps = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
-    site.scene.until("running", async || site.value(0, sleeps).await == "1").await;
+    site.fixture.until("running", async || site.value(0, sleeps).await == "1").await;
 
     let status = site.try_switchover(1).await;
     let primary = usize::from(status["phase"] == "Succeeded");
@@ -128,7 +128,7 @@ async fn a_damaged_event_table_on_the_target_does_not_break_replication() {
 async fn a_switchover_without_log_slave_updates_is_refused_before_any_fence() {
     let site = Site::start("no-log-updates", three(Series::MariaDb1011, &["--log-slave-updates=0"])).await;
     site.watch(json!({})).await;
-    site.scene.condition("shop", "Writable", "True", "Writable").await;
+    site.fixture.condition("shop", "Writable", "True", "Writable").await;
     let status = site.try_switchover(1).await;
     assert_eq!(status["phase"], "Refused", "{status:#}");
     assert_mentions(&site.doctor(), &["log_replica_updates"]);
@@ -148,7 +148,7 @@ async fn mariadb_switches_back_after_binary_logs_were_purged() {
             site.sql(index, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY").await;
             site.server(index).query("SHOW BINARY LOGS").await.unwrap().len() == 1
         };
-        site.scene.until("purged", purged).await;
+        site.fixture.until("purged", purged).await;
     }
     site.switch_over(0).await;
     site.replicated(0, &[1, 2]).await;
@@ -187,7 +187,7 @@ async fn a_replica_without_report_host_is_found_or_reported() {
     site.replicated(0, &[1, 2]).await;
     site.members = 1;
     site.watch(json!({ "discovery": { "from": "ReplicaHosts" } })).await;
-    site.scene.until("finding both replicas", async || site.status().await["answering"] == "3/3").await;
+    site.fixture.until("finding both replicas", async || site.status().await["answering"] == "3/3").await;
 }
 
 /// <https://github.com/mariadb-operator/mariadb-operator/issues/291>

@@ -31,12 +31,12 @@ async fn wait_until_recorded(site: &Site) {
         "enabledEvents": [{ "schema": "app", "name": "tick" }],
         "disabledEvents": [{ "schema": "app", "name": "paused" }],
     });
-    site.scene.until("recording the workload", async || site.status().await["primaryWorkload"] == recorded).await;
+    site.fixture.until("recording the workload", async || site.status().await["primaryWorkload"] == recorded).await;
 }
 
 async fn assert_workload_runs_on(site: &Site, primary: usize, others: &[usize]) {
     site.sql(LEGACY, "INSERT INTO app.fed VALUES ()").await;
-    site.scene.until("fed", async || site.value(primary, "SELECT COUNT(*) FROM app.fed").await == "1").await;
+    site.fixture.until("fed", async || site.value(primary, "SELECT COUNT(*) FROM app.fed").await == "1").await;
     assert_events_run_on(site, primary, others).await;
     let paused = "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_NAME = 'paused'";
     assert_eq!(site.value(primary, paused).await, "DISABLED");
@@ -50,17 +50,17 @@ async fn the_next_operator_moves_a_feed_that_a_switchover_has_stopped() {
     let mut site = fed_cluster_with_events("restart-in-switchover").await;
     wait_until_recorded(&site).await;
 
-    site.scene.will_strike("KILL after:BlockWrites");
+    site.fixture.arm_failpoint("KILL after:BlockWrites");
     let spec = json!({ "clusterName": "shop", "to": site.addr(1), "maxWriteBlock": "2m" });
     let switchover = json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover", "metadata": { "name": "move" }, "spec": spec,
     });
-    site.scene.kubernetes.apply("MysqlSwitchover", switchover).await.unwrap();
-    site.scene.until("ending the operator", async || site.scene.has_struck()).await;
+    site.fixture.kubernetes.apply("MysqlSwitchover", switchover).await.unwrap();
+    site.fixture.until("ending the operator", async || site.fixture.failpoint_fired()).await;
     assert!(!site.follows(0, LEGACY).await);
-    site.scene.restart();
+    site.fixture.restart();
 
-    site.scene.until("switching over", async || site.status().await["primary"] == site.addr(1)).await;
+    site.fixture.until("switching over", async || site.status().await["primary"] == site.addr(1)).await;
     assert_workload_runs_on(&site, 1, &[0, 2]).await;
 }
 
@@ -75,9 +75,9 @@ async fn an_operator_that_never_saw_the_primary_starts_the_prepared_feed() {
     }
     wait_until_recorded(&site).await;
 
-    site.scene.operator.signal(Signal::Kill).unwrap();
+    site.fixture.operator.signal(Signal::Kill).unwrap();
     site.kill(0);
-    site.scene.restart();
+    site.fixture.restart();
 
     let status = site.failover(0, "Succeeded").await;
     let new = if status["newPrimary"] == site.addr(1) { 1 } else { 2 };

@@ -16,10 +16,10 @@ use mysql_async::{Conn, Row, prelude::Queryable};
 use serde_json::{Value, json};
 use tokio::sync::RwLockReadGuard;
 
-use crate::scene::{API_SERVER, PATIENCE, Scene, condition};
+use crate::fixture::{API_SERVER, Fixture, TIMEOUT, condition};
 
 pub struct Site {
-    pub scene: Scene,
+    pub fixture: Fixture,
     pub topology: Topology,
     /// Number of servers that the spec lists. Later ones are outside the cluster.
     pub members: usize,
@@ -27,7 +27,7 @@ pub struct Site {
     next_row: AtomicU32,
     readers: Vec<Process>,
     folder: Folder,
-    _calm: RwLockReadGuard<'static, ()>,
+    _shared: RwLockReadGuard<'static, ()>,
 }
 
 /// Options for a primary with two asynchronous replicas.
@@ -54,18 +54,18 @@ pub fn assert_mentions(text: &Value, parts: &[&str]) {
 impl Site {
     /// Starts the servers with a table `app.t`, and an operator that does not watch them yet.
     pub async fn start(name: &str, options: Options) -> Self {
-        let calm = API_SERVER.read().await;
-        let (topology, scene) = tokio::join!(Topology::start(&options), Scene::new(name));
+        let shared = API_SERVER.read().await;
+        let (topology, fixture) = tokio::join!(Topology::start(&options), Fixture::new(name));
         let topology = topology.unwrap();
         let site = Self {
-            scene,
+            fixture,
             members: topology.servers.len(),
             topology,
             options,
             next_row: AtomicU32::new(1),
             readers: Vec::new(),
             folder: Folder::new().unwrap(),
-            _calm: calm,
+            _shared: shared,
         };
         site.sql(0, "USE app; CREATE TABLE t (id INT PRIMARY KEY)").await;
         site.replicated(0, &(1..site.members).collect::<Vec<_>>()).await;
@@ -112,7 +112,11 @@ impl Site {
         for statement in statements.split("; ") {
             let statement = server.series().words(statement);
             let result = tokio::time::timeout(Duration::from_secs(30), session.query_drop(&statement)).await;
-            assert!(matches!(result, Ok(Ok(()))), "server {index}: {statement}: {result:?}\n{}", self.scene.log_tail());
+            assert!(
+                matches!(result, Ok(Ok(()))),
+                "server {index}: {statement}: {result:?}\n{}",
+                self.fixture.log_tail()
+            );
         }
         session
     }
@@ -193,10 +197,10 @@ impl Site {
         self.write(source, 1).await;
         let rows = self.rows(source).await;
         for replica in replicas.iter().copied() {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             while !self.follows(replica, source).await || self.rows(replica).await != rows {
                 if Instant::now() > deadline {
-                    let (channels, log) = (self.errors(replica).await, self.scene.log_tail());
+                    let (channels, log) = (self.errors(replica).await, self.fixture.log_tail());
                     panic!("server {replica} does not replicate from server {source}: {channels:?}\n{log}");
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -207,7 +211,7 @@ impl Site {
     /// Applies the `MysqlCluster`; `spec` is added to its servers and credentials.
     pub async fn watch(&self, spec: Value) {
         let members = &self.topology.addresses()[..self.members];
-        self.scene.kubernetes.apply_cluster("shop", members, "accounts", &spec).await.unwrap();
+        self.fixture.kubernetes.apply_cluster("shop", members, "accounts", &spec).await.unwrap();
     }
 
     /// Applies the `MysqlCluster` and waits for `FailoverReady`.
@@ -228,7 +232,7 @@ impl Site {
 
     /// Waits for this status and reason of `FailoverReady`, and returns its message.
     pub async fn failover_ready(&self, status: &str, reason: &str) -> Value {
-        self.scene.condition("shop", "FailoverReady", status, reason).await["message"].clone()
+        self.fixture.condition("shop", "FailoverReady", status, reason).await["message"].clone()
     }
 
     /// Returns a spec in which one server is the preferred candidate.
@@ -243,15 +247,15 @@ impl Site {
     pub async fn set_secret(&self, data: Value) {
         let secret =
             json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "accounts" }, "stringData": data });
-        self.scene.kubernetes.apply("Secret", secret).await.unwrap();
+        self.fixture.kubernetes.apply("Secret", secret).await.unwrap();
     }
 
     pub async fn status(&self) -> Value {
-        self.scene.cluster("shop").await.data["status"].clone()
+        self.fixture.cluster("shop").await.data["status"].clone()
     }
 
     pub async fn condition(&self, kind: &str) -> Value {
-        condition(&self.scene.cluster("shop").await, kind).unwrap()
+        condition(&self.fixture.cluster("shop").await, kind).unwrap()
     }
 
     /// Waits for an analysis with this code, and returns it.
@@ -260,13 +264,13 @@ impl Site {
             let status = self.status().await;
             status["analyses"].as_array().and_then(|all| all.iter().find(|it| it["code"] == code).cloned())
         };
-        self.scene.until(&format!("reporting {code}"), async || find().await.is_some()).await;
+        self.fixture.until(&format!("reporting {code}"), async || find().await.is_some()).await;
         find().await.unwrap()
     }
 
     /// Returns the output of `kubectl baton doctor`.
     pub fn doctor(&self) -> Value {
-        let args = ["kubectl", "doctor", "shop", "-n", self.scene.namespace()];
+        let args = ["kubectl", "doctor", "shop", "-n", self.fixture.namespace()];
         let output = std::process::Command::new(env!("CARGO_BIN_EXE_baton")).args(args).output().unwrap();
         json!(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))
     }
@@ -274,13 +278,13 @@ impl Site {
     /// Requests a switchover and returns its final status.
     pub async fn try_switchover(&self, to: usize) -> Value {
         let name = format!("switchover-{}", self.next_row.fetch_add(1, Ordering::Relaxed));
-        self.scene.ask("MysqlSwitchover", &name, json!({ "clusterName": "shop", "to": self.addr(to) })).await
+        self.fixture.ask("MysqlSwitchover", &name, json!({ "clusterName": "shop", "to": self.addr(to) })).await
     }
 
     pub async fn switch_over(&self, to: usize) {
         let status = self.try_switchover(to).await;
-        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.scene.log_tail());
-        self.scene.until("showing the new primary", async || self.status().await["primary"] == self.addr(to)).await;
+        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.fixture.log_tail());
+        self.fixture.until("showing the new primary", async || self.status().await["primary"] == self.addr(to)).await;
     }
 
     pub fn kill(&mut self, index: usize) {
@@ -290,11 +294,11 @@ impl Site {
     /// Waits until the failover of `old` is in this phase, and returns its status.
     pub async fn failover(&self, old: usize, phase: &str) -> Value {
         let find = async || {
-            let records = self.scene.kubernetes.list("MysqlFailover").await.unwrap();
+            let records = self.fixture.kubernetes.list("MysqlFailover").await.unwrap();
             let mut all = records.into_iter().map(|record| record.data["status"].clone());
             all.find(|it| it["oldPrimary"] == self.addr(old) && it["switchover"].is_null() && it["phase"] == phase)
         };
-        self.scene.until(&format!("a failover in phase {phase}"), async || find().await.is_some()).await;
+        self.fixture.until(&format!("a failover in phase {phase}"), async || find().await.is_some()).await;
         find().await.unwrap()
     }
 
@@ -302,7 +306,7 @@ impl Site {
     pub async fn fail_over(&mut self, old: usize) -> usize {
         self.kill(old);
         let status = self.failover(old, "Succeeded").await;
-        self.scene
+        self.fixture
             .until("showing the new primary", async || self.status().await["primary"] == status["newPrimary"])
             .await;
         (0..self.members).find(|index| status["newPrimary"] == self.addr(*index)).unwrap()

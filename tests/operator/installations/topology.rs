@@ -38,7 +38,9 @@ async fn channel_from_external_source_moves_to_the_new_primary(series: Series) {
         let count = "SELECT COUNT(*) FROM app.fed";
         let wanted = site.value(legacy, count).await;
         for index in servers {
-            site.scene.until("fed", async || site.server(*index).value(count).await.is_ok_and(|it| it == wanted)).await;
+            site.fixture
+                .until("fed", async || site.server(*index).value(count).await.is_ok_and(|it| it == wanted))
+                .await;
         }
     };
     arrives(&site, &[0, 1, 2]).await;
@@ -135,7 +137,7 @@ async fn replicas_of_an_intermediate_primary_are_moved_without_a_backoff(
     site.write(0, 1).await;
     let rows = site.rows(0).await;
     // A backoff would delay the relocation by 30 s, so a 20 s deadline detects it on any machine.
-    let moved = site.scene.until("moved", async || site.rows(2).await == rows && site.rows(3).await == rows);
+    let moved = site.fixture.until("moved", async || site.rows(2).await == rows && site.rows(3).await == rows);
     let started = std::time::Instant::now();
     tokio::time::timeout(Duration::from_secs(20), moved).await.unwrap();
     println!("moved after {} ms", started.elapsed().as_millis());

@@ -17,7 +17,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::super::scene::{PATIENCE, condition, curl, free_address, root};
+use super::super::fixture::{TIMEOUT, condition, curl, free_address, root};
 
 /// A namespace and a user who can edit it.
 pub struct Team {
@@ -99,7 +99,7 @@ impl Installation {
         let may = |team: &Team| {
             run("kubectl", &["auth", "can-i", "create", "mysqlclusters", "-n", team.namespace(), &user]).is_ok()
         };
-        baton.until("aggregated to the edit role", PATIENCE, async || may(&a)).await;
+        baton.until("aggregated to the edit role", TIMEOUT, async || may(&a)).await;
         assert!(!may(&b), "A's editor has no rights in B's namespace");
         (baton, a, b)
     }
@@ -135,7 +135,7 @@ impl Installation {
     /// Waits until a condition of a cluster has `reason`.
     pub async fn condition(&self, team: &Team, name: &str, kind: &str, reason: &str) {
         let has = |object: &DynamicObject| condition(object, kind).is_some_and(|found| found["reason"] == reason);
-        if let Err(error) = team.admin.wait("MysqlCluster", name, reason, PATIENCE, has).await {
+        if let Err(error) = team.admin.wait("MysqlCluster", name, reason, TIMEOUT, has).await {
             panic!("{error}\n{}", self.log_tail());
         }
     }

@@ -7,14 +7,14 @@ use baton::testing::process::{Signal, run};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::scene::{API_SERVER, Scene, curl, request, root, servers};
+use super::fixture::{API_SERVER, Fixture, curl, request, root, servers};
 
 #[tokio::test]
 async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers(1, &[]).await;
-    let mut scene = Scene::new("operated").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let mut fixture = Fixture::new("operated").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     for line in [
         "baton_leader ",
         "baton_probe_duration_seconds_count",
@@ -24,22 +24,22 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
         "baton_lease_renewed_timestamp_seconds",
         "baton_api_write_seconds_count{kind=\"MysqlCluster\",outcome=\"applied\"}",
     ] {
-        assert!(scene.metric(line) > 0.0, "{line}");
+        assert!(fixture.metric(line) > 0.0, "{line}");
     }
     for path in ["healthz", "readyz"] {
-        let url = format!("http://{}/{path}", scene.health);
+        let url = format!("http://{}/{path}", fixture.health);
         assert_eq!(curl(&["-sf", &url]).as_deref(), Some("ok\n"));
     }
 
     // An idle cluster causes no API server writes except Lease renewals.
     let leases = "baton_lease_renewal_seconds_count";
-    let before = scene.metric(leases);
-    scene.idle(Duration::from_secs(15)).await;
-    assert!(scene.metric(leases) > before + 12.0);
+    let before = fixture.metric(leases);
+    fixture.idle(Duration::from_secs(15)).await;
+    assert!(fixture.metric(leases) > before + 12.0);
 
     // The log level can be changed at runtime, but only on the admin port.
-    let level = format!("http://{}/log-level", scene.admin);
-    assert!(!scene.log().contains("\"TRACE\""));
+    let level = format!("http://{}/log-level", fixture.admin);
+    assert!(!fixture.log().contains("\"TRACE\""));
     assert_eq!(
         curl(&["-s", "-X", "PUT", "-d", "trace", &level]).as_deref(),
         Some("warn,kube_client::client::builder=off,baton=trace\n")
@@ -49,41 +49,41 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
         Some("400")
     );
     assert_eq!(curl(&["-s", &level]).as_deref(), Some("kube_client::client::builder=off,baton=trace,warn\n"));
-    for address in [&scene.health, &scene.metrics] {
+    for address in [&fixture.health, &fixture.metrics] {
         let url = format!("http://{address}/log-level");
         assert_eq!(curl(&["-s", "-o", "/dev/null", "-w", "%{http_code}", &url]).as_deref(), Some("404"));
     }
-    scene.until("trace lines", async || scene.log().contains("\"TRACE\"")).await;
+    fixture.until("trace lines", async || fixture.log().contains("\"TRACE\"")).await;
     assert!(curl(&["-s", "-X", "PUT", "-d", "info", &level]).is_some());
 
     // A server failure emits an Event.
-    let said = async |reason: &str| {
-        let events = scene.kubernetes.list("Event").await.unwrap();
+    let has_event = async |reason: &str| {
+        let events = fixture.kubernetes.list("Event").await.unwrap();
         events.iter().any(|event| event.data["reason"] == reason && event.data["regarding"]["kind"] == "MysqlCluster")
     };
     topology.servers[1].crash().unwrap();
-    scene.until("an Event for the dead replica", async || said("PrimarySingleReplicaDead").await).await;
-    assert!(scene.metric("baton_analysis{") > 0.0 && scene.metric("baton_probe_failures_total") > 0.0);
+    fixture.until("an Event for the dead replica", async || has_event("PrimarySingleReplicaDead").await).await;
+    assert!(fixture.metric("baton_analysis{") > 0.0 && fixture.metric("baton_probe_failures_total") > 0.0);
     topology.servers[1].restart().await.unwrap();
-    scene.condition("shop", "Replicating", "True", "Replicating").await;
+    fixture.condition("shop", "Replicating", "True", "Replicating").await;
 
     // A failover emits Events for both the MysqlCluster and the MysqlFailover.
-    scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
-    scene.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
-    scene.until("an Event for the failover", async || said("FailoverSucceeded").await).await;
-    let events = scene.kubernetes.list("Event").await.unwrap();
+    fixture.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
+    fixture.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.until("an Event for the failover", async || has_event("FailoverSucceeded").await).await;
+    let events = fixture.kubernetes.list("Event").await.unwrap();
     assert!(events.iter().any(|event| event.data["regarding"]["name"] == "drill"), "{events:?}");
     for line in ["baton_recovery_phase_seconds_count", "baton_recovery_step_seconds_count", "baton_recoveries_total"] {
-        assert!(scene.metric(line) > 0.0, "{line}");
+        assert!(fixture.metric(line) > 0.0, "{line}");
     }
-    assert!((scene.metric("baton_cluster_epoch") - 1.0).abs() < 0.1);
+    assert!((fixture.metric("baton_cluster_epoch") - 1.0).abs() < 0.1);
 
     // Deleting a cluster removes its metric series, and a graceful shutdown releases the Lease.
-    scene.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
-    scene.until("the cluster's metrics are removed", async || scene.metric("baton_cluster_servers") < 0.5).await;
-    scene.operator.signal(Signal::Terminate).unwrap();
-    assert_eq!(scene.operator.ended(Duration::from_secs(15)).await, Some(0), "{}", scene.log());
-    let leases = scene.kubernetes.list("Lease").await.unwrap();
+    fixture.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
+    fixture.until("the cluster's metrics are removed", async || fixture.metric("baton_cluster_servers") < 0.5).await;
+    fixture.operator.signal(Signal::Terminate).unwrap();
+    assert_eq!(fixture.operator.ended(Duration::from_secs(15)).await, Some(0), "{}", fixture.log());
+    let leases = fixture.kubernetes.list("Lease").await.unwrap();
     let holder = leases[0].data.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default();
     assert_eq!(holder, "", "a graceful shutdown must release the Lease");
 }
@@ -91,23 +91,23 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
 /// There is no standby in this test, so the same process acquires the Lease again under a new holder identity.
 #[tokio::test]
 async fn leader_releases_lease_on_yield_request_and_rejoins_election() {
-    let _calm = API_SERVER.read().await;
-    let mut scene = Scene::new("unwanted").await;
+    let _shared = API_SERVER.read().await;
+    let mut fixture = Fixture::new("unwanted").await;
     let holder = async || {
-        let leases = scene.kubernetes.list("Lease").await.unwrap();
+        let leases = fixture.kubernetes.list("Lease").await.unwrap();
         let holder = leases.first().and_then(|lease| lease.data.pointer("/spec/holderIdentity")?.as_str());
         holder.unwrap_or_default().to_owned()
     };
-    scene.until("leading", async || !holder().await.is_empty()).await;
+    fixture.until("leading", async || !holder().await.is_empty()).await;
     let first = holder().await;
-    let told = curl(&["-sf", &format!("http://{}/api/raft-yield-hint/another", scene.api)]);
-    assert!(told.as_ref().is_some_and(|told| told.contains("\"Details\":\"another\"")), "{told:?}");
-    scene.until("leading again", async || !["", &*first].contains(&&*holder().await)).await;
-    let state = format!("http://{}/api/raft-state", scene.api);
-    scene
+    let response = curl(&["-sf", &format!("http://{}/api/raft-yield-hint/another", fixture.api)]);
+    assert!(response.as_ref().is_some_and(|response| response.contains("\"Details\":\"another\"")), "{response:?}");
+    fixture.until("leading again", async || !["", &*first].contains(&&*holder().await)).await;
+    let state = format!("http://{}/api/raft-state", fixture.api);
+    fixture
         .until("the API reports leadership again", async || curl(&["-sf", &state]).as_deref() == Some("\"Leader\""))
         .await;
-    assert!(scene.operator.is_running());
+    assert!(fixture.operator.is_running());
 }
 
 /// Guard that freezes the API server and resumes it when dropped.
@@ -135,40 +135,40 @@ fn apiserver(what: &str) {
 async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     let _alone = API_SERVER.write().await;
     let topology = servers(1, &[]).await;
-    let mut scene = Scene::new("frozen").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let mut fixture = Fixture::new("frozen").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode";
     let frozen = Frozen::now();
     assert_eq!(
-        scene.operator.ended(Duration::from_secs(20)).await,
+        fixture.operator.ended(Duration::from_secs(20)).await,
         Some(3),
         "the operator must exit when it loses leadership: {}",
-        scene.log()
+        fixture.log()
     );
     // Restart the operator whenever it exits, as a kubelet would.
     for _ in 0..4 {
-        scene.restart();
+        fixture.restart();
         for _ in 0..15 {
             sleep(Duration::from_secs(1)).await;
             assert_eq!(topology.servers[0].value(writable).await.unwrap(), "1");
-            if !scene.operator.is_running() {
-                scene.restart();
+            if !fixture.operator.is_running() {
+                fixture.restart();
             }
         }
     }
     // A second SIGTERM must end the process without waiting for the unreachable API server.
-    scene.operator.signal(Signal::Terminate).unwrap();
+    fixture.operator.signal(Signal::Terminate).unwrap();
     sleep(Duration::from_millis(100)).await;
-    if scene.operator.is_running() {
-        scene.operator.signal(Signal::Terminate).unwrap();
+    if fixture.operator.is_running() {
+        fixture.operator.signal(Signal::Terminate).unwrap();
         // The graceful shutdown may have finished just before the second signal.
-        assert!(matches!(scene.operator.ended(Duration::from_secs(5)).await, Some(0 | 143)));
+        assert!(matches!(fixture.operator.ended(Duration::from_secs(5)).await, Some(0 | 143)));
     }
-    scene.restart();
+    fixture.restart();
     drop(frozen);
-    scene.until("leading again", async || scene.metric("baton_leader ") > 0.5).await;
-    scene.condition("shop", "FailoverReady", "True", "Ready").await;
-    assert!(scene.kubernetes.list("MysqlFailover").await.unwrap().is_empty(), "there must be no failover");
-    scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
-    scene.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.until("leading again", async || fixture.metric("baton_leader ") > 0.5).await;
+    fixture.condition("shop", "FailoverReady", "True", "Ready").await;
+    assert!(fixture.kubernetes.list("MysqlFailover").await.unwrap().is_empty(), "there must be no failover");
+    fixture.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
+    fixture.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
 }

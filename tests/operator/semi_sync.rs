@@ -11,47 +11,47 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
+    fixture::{API_SERVER, Fixture, servers},
     quarantine::entry,
-    scene::{API_SERVER, Scene, servers},
 };
 
 /// Write pause that clients would notice, in milliseconds.
 const PAUSE_MS: f64 = 2500.0;
 /// Timeout for the operator to revert a manually changed setting. It includes a margin for a busy machine, and the test
 /// prints the actual time.
-const MENDED: Duration = Duration::from_secs(12);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(12);
 
-async fn status(scene: &Scene) -> Value {
-    scene.cluster("shop").await.data["status"].clone()
+async fn status(fixture: &Fixture) -> Value {
+    fixture.cluster("shop").await.data["status"].clone()
 }
 
-async fn ackers(scene: &Scene) -> Value {
-    status(scene).await["semiSync"].clone()
+async fn semi_sync_status(fixture: &Fixture) -> Value {
+    status(fixture).await["semiSync"].clone()
 }
 
 /// Changes the primary's semi-sync timeout and checks that the operator reverts it.
-async fn is_mended(scene: &Scene, topology: &Topology) {
+async fn assert_timeout_is_reverted(fixture: &Fixture, topology: &Topology) {
     let primary = &topology.servers[0];
     let started = Instant::now();
     primary.query("SET GLOBAL rpl_semi_sync_source_timeout = 1000").await.unwrap();
     while primary.value("SELECT @@global.rpl_semi_sync_source_timeout").await.unwrap() == "1000" {
-        assert!(started.elapsed() < Duration::from_secs(20), "{}", scene.log_tail());
+        assert!(started.elapsed() < Duration::from_secs(20), "{}", fixture.log_tail());
         sleep(Duration::from_millis(10)).await;
     }
     println!("a manually changed semi-sync timeout was reverted after {} ms", started.elapsed().as_millis());
-    assert!(started.elapsed() < MENDED);
+    assert!(started.elapsed() < REPAIR_TIMEOUT);
     // Until the operator has probed the repaired setting, it would report a failover as possibly lossy.
     sleep(Duration::from_secs(2)).await;
-    scene.condition("shop", "Durable", "True", "SemiSync").await;
+    fixture.condition("shop", "Durable", "True", "SemiSync").await;
 }
 
 /// Checks that the old primary replicates again, is persisted as a semi-sync replica, and has source-side semi-sync
 /// disabled.
-async fn is_back(scene: &Scene, old: &Server) {
-    scene.condition("shop", "Replicating", "True", "Replicating").await;
-    scene.condition("shop", "Durable", "True", "SemiSync").await;
-    let acknowledges = async || ackers(scene).await["ackers"].to_string().contains(&old.addr().to_string());
-    scene.until("the old primary is persisted as a semi-sync replica", acknowledges).await;
+async fn assert_rejoined(fixture: &Fixture, old: &Server) {
+    fixture.condition("shop", "Replicating", "True", "Replicating").await;
+    fixture.condition("shop", "Durable", "True", "SemiSync").await;
+    let acknowledges = async || semi_sync_status(fixture).await["ackers"].to_string().contains(&old.addr().to_string());
+    fixture.until("the old primary is persisted as a semi-sync replica", acknowledges).await;
     let off = "SELECT @@global.rpl_semi_sync_source_enabled";
     assert_eq!(
         old.value(off).await.unwrap_or_else(|_| "0".to_owned()),
@@ -62,24 +62,29 @@ async fn is_back(scene: &Scene, old: &Server) {
 
 /// Checks that an old primary that died with commits waiting for an ACK is quarantined and is not a semi-sync replica.
 /// The status must show that those commits were never confirmed.
-async fn is_kept_out(scene: &Scene, old: &Server, extra: &str) {
+async fn assert_quarantined(fixture: &Fixture, old: &Server, extra: &str) {
     println!("the old primary has errant transactions: {extra}");
     let address = old.addr().to_string();
-    let told = entry(scene, &address, "the old primary is quarantined", |found| !found["extra"].is_null()).await;
-    assert_eq!((&told["extra"]["set"], &told["acknowledged"]), (&json!(extra), &json!("Impossible")), "{told:#}");
+    let quarantined =
+        entry(fixture, &address, "the old primary is quarantined", |found| !found["extra"].is_null()).await;
+    assert_eq!(
+        (&quarantined["extra"]["set"], &quarantined["acknowledged"]),
+        (&json!(extra), &json!("Impossible")),
+        "{quarantined:#}"
+    );
     assert!(
-        !ackers(scene).await["ackers"].to_string().contains(&address),
+        !semi_sync_status(fixture).await["ackers"].to_string().contains(&address),
         "a quarantined server must not be a semi-sync replica"
     );
 }
 
 #[tokio::test]
 async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
-    let scene = Scene::new("durable").await;
-    scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
-    scene.condition("shop", "Durable", "False", "Asynchronous").await;
+    let fixture = Fixture::new("durable").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    fixture.condition("shop", "Durable", "False", "Asynchronous").await;
     let read_timeout = Duration::from_secs(3);
     let config = Config { writers: 4, rate: 25, read_timeout, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config.clone()).await.unwrap();
@@ -87,26 +92,26 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
 
     // Enabling semi-sync on an asynchronous cluster must not noticeably pause writes.
     let since_us = writers.mark("the policy");
-    let wish = json!({ "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 } });
-    scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
-    scene.condition("shop", "Durable", "True", "SemiSync").await;
+    let spec = json!({ "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 } });
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
+    fixture.condition("shop", "Durable", "True", "SemiSync").await;
     assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
     let pause_ms = writers.history().longest_pause_ms(since_us).unwrap_or_default();
     println!("the longest pause of all writers while semi-sync was switched on: {pause_ms:.0} ms");
     assert!(pause_ms < PAUSE_MS, "{pause_ms} ms");
-    let written = ackers(&scene).await;
+    let written = semi_sync_status(&fixture).await;
     assert_eq!(written["source"], topology.servers[0].addr().to_string());
     assert_eq!(written["ackers"].as_array().map(Vec::len), Some(2), "{written}");
-    scene.idle(Duration::from_secs(8)).await;
-    is_mended(&scene, &topology).await;
+    fixture.idle(Duration::from_secs(8)).await;
+    assert_timeout_is_reverted(&fixture, &topology).await;
 
     let old = topology.servers[0].addr().to_string();
     let at_us = writers.mark("kill");
     topology.servers[0].crash().unwrap();
     let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(40)).await;
     println!("rows on the new primary {:?} ms after the kill", again.map(|again| (again - at_us) / 1000));
-    assert!(again.is_some(), "{}", scene.log_tail());
-    let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    assert!(again.is_some(), "{}", fixture.log_tail());
+    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let new = topology.servers.iter().find(|server| record["newPrimary"] == server.addr().to_string()).unwrap();
     assert_eq!(new.value("SELECT @@global.rpl_semi_sync_source_wait_for_replica_count").await.unwrap(), "1");
     let lossless =
@@ -124,7 +129,7 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let extra = format!("SELECT GTID_SUBTRACT(@@global.gtid_executed, '{executed}')");
     topology.servers[0].restart().await.unwrap();
     match topology.servers[0].value(&extra).await.unwrap().as_str() {
-        "" => is_back(&scene, &topology.servers[0]).await,
-        extra => is_kept_out(&scene, &topology.servers[0], extra).await,
+        "" => assert_rejoined(&fixture, &topology.servers[0]).await,
+        extra => assert_quarantined(&fixture, &topology.servers[0], extra).await,
     }
 }

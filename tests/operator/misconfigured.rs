@@ -6,29 +6,29 @@ use std::{io::Write, net::TcpListener, thread, time::Duration};
 use baton::core::id::ServerAddr;
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, condition, servers};
+use super::fixture::{API_SERVER, Fixture, condition, servers};
 
-/// Starts a listener that sends `words` to each client and then stays silent.
-fn says(words: &'static [u8]) -> ServerAddr {
+/// Starts a listener that sends `greeting` to each client and then stays silent.
+fn fake_server(greeting: &'static [u8]) -> ServerAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     thread::spawn(move || {
         let mut held = Vec::new();
         for mut stream in listener.incoming().flatten() {
-            let _said = stream.write_all(words);
+            let _written = stream.write_all(greeting);
             held.push(stream);
         }
     });
     ServerAddr::new("127.0.0.1", port).unwrap()
 }
 
-async fn apply(scene: &Scene, name: &str, server: &ServerAddr, secret: &str, more: &Value) {
-    scene.kubernetes.apply_cluster(name, std::slice::from_ref(server), secret, more).await.unwrap();
+async fn apply(fixture: &Fixture, name: &str, server: &ServerAddr, secret: &str, more: &Value) {
+    fixture.kubernetes.apply_cluster(name, std::slice::from_ref(server), secret, more).await.unwrap();
 }
 
-async fn secret(scene: &Scene, name: &str, data: &Value) {
+async fn secret(fixture: &Fixture, name: &str, data: &Value) {
     let object = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data });
-    scene.kubernetes.apply("Secret", object).await.unwrap();
+    fixture.kubernetes.apply("Secret", object).await.unwrap();
 }
 
 fn addr(text: &str) -> ServerAddr {
@@ -37,27 +37,27 @@ fn addr(text: &str) -> ServerAddr {
 
 #[tokio::test]
 async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (good, spare) = tokio::join!(servers(1, &[]), servers(0, &[]));
-    let scene = Scene::new("bad").await;
-    scene.healthy("good", &good, &json!({})).await;
-    let since = condition(&scene.cluster("good").await, "Ready").unwrap();
+    let fixture = Fixture::new("bad").await;
+    fixture.healthy("good", &good, &json!({})).await;
+    let since = condition(&fixture.cluster("good").await, "Ready").unwrap();
 
     let none = json!({});
-    apply(&scene, "no-secret", &addr("127.0.0.1:1"), "nothing", &none).await;
-    secret(&scene, "half", &json!({ "username": "baton" })).await;
-    apply(&scene, "half-secret", &addr("127.0.0.1:2"), "half", &none).await;
-    apply(&scene, "closed-port", &addr("127.0.0.1:3"), "accounts", &none).await;
-    apply(&scene, "unknown-name", &addr("no-such-host.invalid:3306"), "accounts", &none).await;
-    apply(&scene, "http", &says(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "accounts", &none).await;
-    apply(&scene, "unresponsive", &says(b""), "accounts", &none).await;
-    apply(&scene, "same-server", good.servers[0].addr(), "accounts", &none).await;
-    apply(&scene, "same-name", &addr("127.0.0.1:4"), "accounts", &json!({ "clusterName": "good" })).await;
+    apply(&fixture, "no-secret", &addr("127.0.0.1:1"), "nothing", &none).await;
+    secret(&fixture, "half", &json!({ "username": "baton" })).await;
+    apply(&fixture, "half-secret", &addr("127.0.0.1:2"), "half", &none).await;
+    apply(&fixture, "closed-port", &addr("127.0.0.1:3"), "accounts", &none).await;
+    apply(&fixture, "unknown-name", &addr("no-such-host.invalid:3306"), "accounts", &none).await;
+    apply(&fixture, "http", &fake_server(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "accounts", &none).await;
+    apply(&fixture, "unresponsive", &fake_server(b""), "accounts", &none).await;
+    apply(&fixture, "same-server", good.servers[0].addr(), "accounts", &none).await;
+    apply(&fixture, "same-name", &addr("127.0.0.1:4"), "accounts", &json!({ "clusterName": "good" })).await;
     let spare_addr = spare.servers[0].addr();
-    secret(&scene, "wrong", &json!({ "username": "baton", "password": "'; $(rm -rf /) \" <b>\n" })).await;
-    apply(&scene, "odd", spare_addr, "wrong", &none).await;
+    secret(&fixture, "wrong", &json!({ "username": "baton", "password": "'; $(rm -rf /) \" <b>\n" })).await;
+    apply(&fixture, "odd", spare_addr, "wrong", &none).await;
 
-    for (name, kind, status, reason, words) in [
+    for (name, kind, status, reason, expected) in [
         ("no-secret", "Stalled", "True", "SecretMissing", "nothing"),
         ("half-secret", "Stalled", "True", "SecretIncomplete", "password"),
         ("closed-port", "Ready", "False", "ConnectionRefused", "hint: check that MySQL is running"),
@@ -68,53 +68,57 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
         ("same-name", "Stalled", "True", "DuplicateClusterName", "/good"),
         ("odd", "Ready", "False", "WrongCredentials", "hint: check the Secret"),
     ] {
-        let found = scene.condition(name, kind, status, reason).await;
-        assert!(found["message"].as_str().unwrap().contains(words), "{name}: {found}");
+        let found = fixture.condition(name, kind, status, reason).await;
+        assert!(found["message"].as_str().unwrap().contains(expected), "{name}: {found}");
     }
     // Correcting a mistake must be enough for the cluster to recover.
     let verify = json!({ "tls": { "mode": "VerifyCA", "caSecretName": "other-ca" } });
-    secret(&scene, "other-ca", &json!({ "ca.crt": OTHER_CA })).await;
-    apply(&scene, "odd", spare_addr, "accounts", &verify).await;
-    let found = scene.condition("odd", "Ready", "False", "TlsMismatch").await;
+    secret(&fixture, "other-ca", &json!({ "ca.crt": OTHER_CA })).await;
+    apply(&fixture, "odd", spare_addr, "accounts", &verify).await;
+    let found = fixture.condition("odd", "Ready", "False", "TlsMismatch").await;
     assert!(found["message"].as_str().unwrap().contains("hint: check spec.tls"), "{found}");
-    apply(&scene, "odd", spare_addr, "accounts", &json!({ "tls": { "mode": "Preferred" } })).await;
-    scene.condition("odd", "Ready", "True", "Healthy").await;
+    apply(&fixture, "odd", spare_addr, "accounts", &json!({ "tls": { "mode": "Preferred" } })).await;
+    fixture.condition("odd", "Ready", "True", "Healthy").await;
 
     // Check that there is no hot loop: the operator writes no objects and logs little.
     let versions = async || -> Vec<_> {
-        let all = scene.kubernetes.list("MysqlCluster").await.unwrap();
+        let all = fixture.kubernetes.list("MysqlCluster").await.unwrap();
         all.into_iter().map(|object| (object.metadata.name, object.metadata.resource_version)).collect()
     };
-    let (mut before, mut lines) = (versions().await, scene.log().lines().count());
+    let (mut before, mut lines) = (versions().await, fixture.log().lines().count());
     // Allow three attempts. On a busy machine a failed probe causes an occasional write, whereas a hot loop writes
     // during every attempt.
     for _ in 0..3 {
         tokio::time::sleep(Duration::from_secs(3)).await;
-        (before, lines) = (versions().await, scene.log().lines().count());
+        (before, lines) = (versions().await, fixture.log().lines().count());
         tokio::time::sleep(Duration::from_secs(15)).await;
         if versions().await == before {
             break;
         }
     }
-    assert_eq!(versions().await, before, "an idle operator writes nothing\n{}", scene.log_tail());
-    let said = scene.log().lines().count() - lines;
-    assert!(said < 20, "{said} lines in 15 s");
-    assert_eq!(condition(&scene.cluster("good").await, "Ready").unwrap(), since, "the healthy cluster must stay Ready");
-    assert!(!scene.log().contains("rm -rf"), "a password is in the log");
+    assert_eq!(versions().await, before, "an idle operator writes nothing\n{}", fixture.log_tail());
+    let logged = fixture.log().lines().count() - lines;
+    assert!(logged < 20, "{logged} lines in 15 s");
+    assert_eq!(
+        condition(&fixture.cluster("good").await, "Ready").unwrap(),
+        since,
+        "the healthy cluster must stay Ready"
+    );
+    assert!(!fixture.log().contains("rm -rf"), "a password is in the log");
 }
 
 #[tokio::test]
 async fn unsuitable_server_settings_and_replication_cycles_are_reported() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (plain, ring, statement) = tokio::join!(
         servers(0, &["--gtid-mode=OFF", "--enforce-gtid-consistency=OFF", "--skip-log-bin"]),
         servers(2, &[]),
         servers(0, &["--binlog-format=STATEMENT"]),
     );
-    let scene = Scene::new("weak").await;
+    let fixture = Fixture::new("weak").await;
     let none = json!({});
-    apply(&scene, "plain", plain.servers[0].addr(), "accounts", &none).await;
-    apply(&scene, "statement", statement.servers[0].addr(), "accounts", &none).await;
+    apply(&fixture, "plain", plain.servers[0].addr(), "accounts", &none).await;
+    apply(&fixture, "statement", statement.servers[0].addr(), "accounts", &none).await;
     // Build the replication cycle first <- second <- third <- first.
     let [first, second, third] = [0, 1, 2].map(|index| &ring.servers[index]);
     let follow = async |replica: &baton::testing::servers::Server, source: &ServerAddr| {
@@ -128,37 +132,37 @@ async fn unsuitable_server_settings_and_replication_cycles_are_reported() {
     follow(third, second.addr()).await;
     first.query("SET GLOBAL super_read_only = ON").await.unwrap();
     follow(first, third.addr()).await;
-    scene.kubernetes.apply_cluster("ring", &ring.addresses(), "accounts", &none).await.unwrap();
+    fixture.kubernetes.apply_cluster("ring", &ring.addresses(), "accounts", &none).await.unwrap();
 
-    let found = scene.condition("plain", "Ready", "True", "NoBinaryLog").await;
+    let found = fixture.condition("plain", "Ready", "True", "NoBinaryLog").await;
     assert!(found["message"].as_str().unwrap().contains("cannot be a source"), "{found}");
     let codes = |status: &Value| -> Vec<String> {
         let analyses = status["analyses"].as_array().cloned().unwrap_or_default();
         analyses.iter().map(|analysis| analysis["code"].as_str().unwrap().to_owned()).collect()
     };
-    let of = async |name: &str| codes(&scene.cluster(name).await.data["status"]);
+    let of = async |name: &str| codes(&fixture.cluster(name).await.data["status"]);
     assert!(of("plain").await.contains(&"GtidOff".to_owned()));
-    scene.condition("statement", "Ready", "True", "StatementBinlog").await;
-    scene.condition("ring", "Writable", "False", "NoPrimary").await;
+    fixture.condition("statement", "Ready", "True", "StatementBinlog").await;
+    fixture.condition("ring", "Writable", "False", "NoPrimary").await;
     assert!(of("ring").await.contains(&"CycleDetected".to_owned()), "{:?}", of("ring").await);
 }
 
 #[tokio::test]
 async fn malicious_values_from_servers_are_treated_as_data() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let long = format!("--report-host={}", "a".repeat(60));
     let long = [long.as_str()];
     let evil = ["--report-host=<img/src=x>$(touch x)'\"`"];
     let (evil, longer) = tokio::join!(servers(1, &evil), servers(0, &long));
-    let scene = Scene::new("hostile").await;
+    let fixture = Fixture::new("hostile").await;
     let hostile = "'; DROP TABLE mysql.user; -- $(id) `id` <script>alert(1)</script>\n{{ x }}";
     let value = format!("SELECT '{}'", hostile.replace('\'', "''"));
     let queries = json!({ "queries": { "promotionRule": value, "zone": value, "clusterName": value, "serverAlias": value },
         "discovery": { "from": "ReplicaHosts" } });
-    scene.healthy("evil", &evil, &queries).await;
-    apply(&scene, "longer", longer.servers[0].addr(), "accounts", &json!({})).await;
-    scene.condition("longer", "Ready", "True", "Healthy").await;
-    let object = scene.cluster("evil").await;
+    fixture.healthy("evil", &evil, &queries).await;
+    apply(&fixture, "longer", longer.servers[0].addr(), "accounts", &json!({})).await;
+    fixture.condition("longer", "Ready", "True", "Healthy").await;
+    let object = fixture.cluster("evil").await;
     for server in object.data["status"]["servers"].as_array().unwrap() {
         assert!(server["address"].as_str().unwrap().starts_with("127.0.0.1:"), "{server}");
         assert_eq!(server["promotion"], "Neutral", "{server}");
@@ -166,7 +170,7 @@ async fn malicious_values_from_servers_are_treated_as_data() {
     assert!(evil.servers[0].value("SELECT COUNT(*) > 0 FROM mysql.user").await.unwrap() == "1");
     // The API server's validation rejects an invalid cluster name.
     let more = json!({ "clusterName": "a\"; $(id)" });
-    let refused = scene.kubernetes.apply_cluster("bad", &[addr("127.0.0.1:5")], "accounts", &more).await;
+    let refused = fixture.kubernetes.apply_cluster("bad", &[addr("127.0.0.1:5")], "accounts", &more).await;
     assert!(refused.is_err());
 }
 

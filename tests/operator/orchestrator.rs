@@ -6,18 +6,18 @@ use std::path::Path;
 use baton::testing::{folder::Folder, kubernetes::Operator, series::Series};
 use serde_json::Value;
 
-use super::scene::{API_SERVER, Scene, curl, free_address, servers, servers_of};
+use super::fixture::{API_SERVER, Fixture, curl, free_address, servers, servers_of};
 
 /// Calls the API and parses the JSON response.
-fn get(scene: &Scene, path: &str) -> Value {
-    get_from(&scene.api, scene, path)
+fn get(fixture: &Fixture, path: &str) -> Value {
+    get_from(&fixture.api, fixture, path)
 }
 
 /// Calls the API of the operator replica at the address `api`.
-fn get_from(api: &str, scene: &Scene, path: &str) -> Value {
+fn get_from(api: &str, fixture: &Fixture, path: &str) -> Value {
     let url = format!("http://{api}/api/{path}");
-    let told = curl(&["-s", "-m", "60", &url]).unwrap_or_default();
-    serde_json::from_str(&told).unwrap_or_else(|error| panic!("{path}: {error}: {told:?}\n{}", scene.log_tail()))
+    let output = curl(&["-s", "-m", "60", &url]).unwrap_or_default();
+    serde_json::from_str(&output).unwrap_or_else(|error| panic!("{path}: {error}: {output:?}\n{}", fixture.log_tail()))
 }
 
 /// Formats an instance key from a response as `host:port`.
@@ -31,43 +31,43 @@ fn message(response: &Value) -> &str {
 
 #[tokio::test]
 async fn orchestrator_api_shows_topology_relocates_and_switches_over() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
-    let scene = Scene::new("asked").await;
-    scene.healthy("shop", &topology, &serde_json::json!({})).await;
+    let fixture = Fixture::new("asked").await;
+    fixture.healthy("shop", &topology, &serde_json::json!({})).await;
     let addrs: Vec<_> = topology.addresses().iter().map(ToString::to_string).collect();
     let [primary, one, other] = &addrs[..] else { panic!("{addrs:?}") };
-    let tree = || get(&scene, "topology/shop")["Details"].as_str().unwrap_or_default().to_owned();
-    scene.until("all replicate", async || tree().matches("[0s,ok,").count() == 3).await;
+    let tree = || get(&fixture, "topology/shop")["Details"].as_str().unwrap_or_default().to_owned();
+    fixture.until("all replicate", async || tree().matches("[0s,ok,").count() == 3).await;
     let tree = tree();
     let lines: Vec<_> = tree.lines().collect();
     assert!(lines[0].starts_with(&**primary) && lines[1].starts_with(&format!("+ {one}")), "{tree}");
 
     let path = |server: &str| server.replace(':', "/");
-    let moved = get(&scene, &format!("relocate/{}/{}", path(other), path(one)));
+    let moved = get(&fixture, &format!("relocate/{}/{}", path(other), path(one)));
     assert_eq!(address(&moved["Details"]["MasterKey"]), *one, "{moved:#}");
-    let below = get(&scene, "topology/shop")["Details"].as_str().unwrap().to_owned();
+    let below = get(&fixture, "topology/shop")["Details"].as_str().unwrap().to_owned();
     assert!(below.lines().last().unwrap().starts_with(&format!("  + {other}")), "{below}");
 
-    let refused = get(&scene, &format!("relocate/{}/{}", path(one), path(other)));
+    let refused = get(&fixture, &format!("relocate/{}/{}", path(one), path(other)));
     assert_eq!(refused["Code"], "ERROR", "a replica cannot replicate from its own replica: {refused:#}");
-    let indirect = get(&scene, &format!("graceful-master-takeover/shop/{}", path(other)));
+    let indirect = get(&fixture, &format!("graceful-master-takeover/shop/{}", path(other)));
     assert!(message(&indirect).contains("must be directly replicating from the master"), "{indirect:#}");
-    let handed = get(&scene, &format!("graceful-master-takeover/shop/{}", path(one)));
-    assert_eq!(address(&handed["Details"]["SuccessorKey"]), *one, "{handed:#}");
-    scene.until("named after the new primary", async || get(&scene, "clusters") == serde_json::json!([one])).await;
+    let takeover = get(&fixture, &format!("graceful-master-takeover/shop/{}", path(one)));
+    assert_eq!(address(&takeover["Details"]["SuccessorKey"]), *one, "{takeover:#}");
+    fixture.until("named after the new primary", async || get(&fixture, "clusters") == serde_json::json!([one])).await;
 }
 
 #[tokio::test]
 async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let mut topology = servers_of(Series::Mysql57, 2, &[]).await;
-    let scene = Scene::new("clients").await;
-    scene.healthy("shop", &topology, &serde_json::json!({})).await;
+    let fixture = Fixture::new("clients").await;
+    fixture.healthy("shop", &topology, &serde_json::json!({})).await;
     let [first, second, third] = [0, 1, 2].map(|index| topology.servers[index].addr().to_string());
     let call = |name: &str, servers: &[&String]| {
         let servers: String = servers.iter().map(|server| format!("/{}", server.replace(':', "/"))).collect();
-        get(&scene, &format!("{name}{servers}"))
+        get(&fixture, &format!("{name}{servers}"))
     };
     let succeeds = |name: &str, servers: &[&String]| {
         let response = call(name, servers);
@@ -77,9 +77,9 @@ async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover()
         let response = call(name, servers);
         assert!(response["Code"] == "ERROR" && message(&response).contains(text), "{name}: {response:#}");
     };
-    let uptime = || get(&scene, "master/shop")["Uptime"].as_u64().unwrap_or_default();
+    let uptime = || get(&fixture, "master/shop")["Uptime"].as_u64().unwrap_or_default();
     let before = uptime();
-    scene.until("Uptime grows", async || uptime() > before).await;
+    fixture.until("Uptime grows", async || uptime() > before).await;
 
     fails("graceful-master-takeover/shop", &[], "target instance not indicated");
     fails("gtid-errant-reset-master", &[&third], "no errant GTID is found");
@@ -90,7 +90,7 @@ async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover()
     fails("gtid-errant-inject-empty", &[&third], "no errant GTID is found");
 
     succeeds("graceful-master-takeover/shop", &[&second]);
-    assert_eq!(address(&get(&scene, "master/shop")["Key"]), second);
+    assert_eq!(address(&get(&fixture, "master/shop")["Key"]), second);
     succeeds("relocate", &[&first, &third]);
     succeeds("make-co-master", &[&third]);
     fails("make-co-master", &[&third], "is already co master of");
@@ -100,112 +100,116 @@ async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover()
         third,
         "the former primary stays where it was moved"
     );
-    assert_eq!(get(&scene, "downtimed"), serde_json::json!([]));
+    assert_eq!(get(&fixture, "downtimed"), serde_json::json!([]));
 
     topology.servers[1].crash().unwrap();
     let lost = async || {
-        let downtimed = get(&scene, "downtimed");
+        let downtimed = get(&fixture, "downtimed");
         let is_lost = |one: &Value| address(&one["Key"]) == second && one["DowntimeReason"] == "lost-in-recovery";
         downtimed.as_array().is_some_and(|all| all.len() == 1 && all.iter().all(is_lost))
     };
-    scene.until("the dead primary is downtimed", lost).await;
+    fixture.until("the dead primary is downtimed", lost).await;
 }
 
 #[tokio::test]
 async fn candidates_downtimes_and_global_pause_take_effect_immediately() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
-    let scene = Scene::new("registered").await;
-    scene.healthy("shop", &topology, &serde_json::json!({})).await;
+    let fixture = Fixture::new("registered").await;
+    fixture.healthy("shop", &topology, &serde_json::json!({})).await;
     let addrs: Vec<_> = topology.addresses().iter().map(ToString::to_string).collect();
     let [_, one, other] = &addrs[..] else { panic!("{addrs:?}") };
     let path = |server: &str| server.replace(':', "/");
 
-    get(&scene, &format!("register-candidate/{}/must_not", path(one)));
-    let handed = get(&scene, "graceful-master-takeover-auto/shop");
-    assert_eq!(address(&handed["Details"]["SuccessorKey"]), *other, "{handed:#}");
+    get(&fixture, &format!("register-candidate/{}/must_not", path(one)));
+    let takeover = get(&fixture, "graceful-master-takeover-auto/shop");
+    assert_eq!(address(&takeover["Details"]["SuccessorKey"]), *other, "{takeover:#}");
 
-    get(&scene, &format!("begin-downtime/{}/ada/new%20disk/1h", path(one)));
-    scene.until("in downtime", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
-    let stored = scene.kubernetes.get("MysqlRegistration", "shop").await.unwrap().unwrap();
+    get(&fixture, &format!("begin-downtime/{}/ada/new%20disk/1h", path(one)));
+    fixture.until("in downtime", async || get(&fixture, "downtimed")[0]["DowntimeReason"] == "new disk").await;
+    let stored = fixture.kubernetes.get("MysqlRegistration", "shop").await.unwrap().unwrap();
     assert_eq!(stored.data["spec"]["downtimes"][0]["server"], **one, "{stored:#?}");
     assert_eq!(stored.metadata.owner_references.unwrap()[0].kind, "MysqlCluster");
-    get(&scene, &format!("end-downtime/{}", path(one)));
-    scene.until("out of downtime", async || get(&scene, "downtimed") == serde_json::json!([])).await;
+    get(&fixture, &format!("end-downtime/{}", path(one)));
+    fixture.until("out of downtime", async || get(&fixture, "downtimed") == serde_json::json!([])).await;
 
-    get(&scene, "disable-global-recoveries");
-    let paused = scene.condition("shop", "Paused", "True", "AllPaused").await;
+    get(&fixture, "disable-global-recoveries");
+    let paused = fixture.condition("shop", "Paused", "True", "AllPaused").await;
     assert!(paused["message"].as_str().unwrap().contains(" by anonymous: "), "{paused}");
-    assert_eq!(get(&scene, "check-global-recoveries")["Details"], "disabled");
-    get(&scene, "enable-global-recoveries");
-    scene.until("enabled", async || get(&scene, "check-global-recoveries")["Details"] == "enabled").await;
+    assert_eq!(get(&fixture, "check-global-recoveries")["Details"], "disabled");
+    get(&fixture, "enable-global-recoveries");
+    fixture.until("enabled", async || get(&fixture, "check-global-recoveries")["Details"] == "enabled").await;
 
-    let told = get(&scene, "audit");
-    for (what, said) in [
+    let output = get(&fixture, "audit");
+    for (what, prefix) in [
         ("register-candidate", "MustNot; requested by anonymous at 127.0.0.1"),
         ("begin-downtime", "owner: ada, reason: new disk, until "),
         ("end-downtime", "requested by anonymous at 127.0.0.1"),
         ("disable-global-recoveries", "all clusters; requested by anonymous at 127.0.0.1"),
         ("enable-global-recoveries", "all clusters; requested by anonymous at 127.0.0.1"),
     ] {
-        let entries = told.as_array().unwrap().iter();
+        let entries = output.as_array().unwrap().iter();
         let found =
-            entries.filter(|one| one["AuditType"] == what && one["Message"].as_str().unwrap().starts_with(said));
-        assert_eq!(found.count(), 1, "{what}: {told:#}");
+            entries.filter(|one| one["AuditType"] == what && one["Message"].as_str().unwrap().starts_with(prefix));
+        assert_eq!(found.count(), 1, "{what}: {output:#}");
     }
 }
 
 /// Starts a standby operator replica. Returns the process and its API address.
-fn standby(scene: &Scene, logs: &Folder) -> (Operator, String) {
+fn standby(fixture: &Fixture, logs: &Folder) -> (Operator, String) {
     let [health, metrics, admin, api] = [(); 4].map(|()| free_address());
-    let args = ["operator", "--lease-tier", "Standard", "--namespace", scene.namespace(), "--admin-address", &admin];
+    let args = ["operator", "--lease-tier", "Standard", "--namespace", fixture.namespace(), "--admin-address", &admin];
     let more = ["--health-address", &health, "--metrics-address", &metrics, "--api-address", &api];
     let args: Vec<_> = args.into_iter().chain(more).map(str::to_owned).collect();
-    let environment = [format!("POD_NAMESPACE={}", scene.namespace()), "POD_NAME=operator-1".to_owned()];
+    let environment = [format!("POD_NAMESPACE={}", fixture.namespace()), "POD_NAME=operator-1".to_owned()];
     let (program, log) = (Path::new(env!("CARGO_BIN_EXE_baton")), logs.path().join("standby.log"));
     (Operator::start_on(None, program, &args, &environment, &log).unwrap(), api)
 }
 
 #[tokio::test]
 async fn requests_to_a_standby_operator_are_executed_by_the_leader() {
-    let _calm = API_SERVER.read().await;
+    let _shared = API_SERVER.read().await;
     let (topology, logs) = (servers(2, &[]).await, Folder::new().unwrap());
-    let scene = Scene::new("standby").await;
-    scene.healthy("shop", &topology, &serde_json::json!({})).await;
+    let fixture = Fixture::new("standby").await;
+    fixture.healthy("shop", &topology, &serde_json::json!({})).await;
     let [primary, replica, other] = [0, 1, 2].map(|index| topology.servers[index].addr().to_string());
-    let (_standby, api) = standby(&scene, &logs);
-    let tells = |path: &str, what: &str| {
-        let told = curl(&["-s", "-m", "5", &format!("http://{api}/api/{path}")]);
-        told.is_some_and(|told| told.contains(what))
+    let (_standby, api) = standby(&fixture, &logs);
+    let responds_with = |path: &str, what: &str| {
+        let output = curl(&["-s", "-m", "5", &format!("http://{api}/api/{path}")]);
+        output.is_some_and(|output| output.contains(what))
     };
-    scene.until("standing by", async || tells("raft-leader", "operator-0") && tells("clusters", &primary)).await;
+    fixture
+        .until("standing by", async || {
+            responds_with("raft-leader", "operator-0") && responds_with("clusters", &primary)
+        })
+        .await;
     let has_done = |path: &str| {
-        let told = get_from(&api, &scene, path);
-        assert_eq!(told["Code"], "OK", "{path}: {told:#}");
+        let output = get_from(&api, &fixture, path);
+        assert_eq!(output["Code"], "OK", "{path}: {output:#}");
     };
 
     let server = replica.replace(':', "/");
     has_done(&format!("begin-downtime/{server}/ada/new%20disk/1h"));
-    scene.until("in downtime", async || get(&scene, "downtimed")[0]["DowntimeReason"] == "new disk").await;
+    fixture.until("in downtime", async || get(&fixture, "downtimed")[0]["DowntimeReason"] == "new disk").await;
     has_done(&format!("end-downtime/{server}"));
-    scene.until("out of downtime", async || get(&scene, "downtimed") == serde_json::json!([])).await;
+    fixture.until("out of downtime", async || get(&fixture, "downtimed") == serde_json::json!([])).await;
     let same = async || {
-        let told = get(&scene, "audit");
-        told.to_string().contains("end-downtime") && told == get_from(&api, &scene, "audit")
+        let output = get(&fixture, "audit");
+        output.to_string().contains("end-downtime") && output == get_from(&api, &fixture, "audit")
     };
-    scene.until("both operator replicas return the same audit log", same).await;
+    fixture.until("both operator replicas return the same audit log", same).await;
 
     let [first, last] = [&primary, &other].map(|server| server.replace(':', "/"));
     // Poll for the new source. On a busy machine, the API can respond before the next probe has observed the change.
-    let follows = |source: &str| address(&get_from(&api, &scene, &format!("instance/{last}"))["MasterKey"]) == source;
+    let follows = |source: &str| address(&get_from(&api, &fixture, &format!("instance/{last}"))["MasterKey"]) == source;
     has_done(&format!("relocate/{last}/{server}"));
-    scene.until("replicating from the replica", async || follows(&replica)).await;
+    fixture.until("replicating from the replica", async || follows(&replica)).await;
     has_done(&format!("relocate-replicas/{server}/{first}"));
-    scene.until("replicating from the primary", async || follows(&primary)).await;
+    fixture.until("replicating from the primary", async || follows(&primary)).await;
 
     has_done(&format!("graceful-master-takeover-auto/shop/{server}"));
     assert_eq!(topology.servers[1].value("SELECT @@global.super_read_only").await.unwrap(), "0");
-    let record = scene.kubernetes.failover_of("shop").await.unwrap().unwrap().data;
+    let record = fixture.kubernetes.failover_of("shop").await.unwrap().unwrap().data;
     let executor = record["status"]["executor"].as_str().unwrap();
     assert!(executor.starts_with("operator-0_"), "the leader must be the executor: {record:#}");
 }

@@ -11,7 +11,7 @@ use super::{
     channels::{assert_events_run_on, create_events},
     site::{Site, semi_sync},
 };
-use crate::scene::PATIENCE;
+use crate::fixture::TIMEOUT;
 
 const BACKUP: usize = 3;
 const REPORTING: usize = 4;
@@ -30,17 +30,17 @@ async fn complex_cluster_switches_over_and_fails_over_without_losing_a_row() {
     let crm = site.add(Series::Mysql84, &[]).await;
     site.sql(crm, "CREATE DATABASE crm").await;
     site.follow(REPORTING, crm, "FOR CHANNEL 'crm'").await;
-    site.scene.until("following crm", async || site.follows(REPORTING, crm).await).await;
+    site.fixture.until("following crm", async || site.follows(REPORTING, crm).await).await;
     site.add_reader(0);
     create_events(&site).await;
     let config = Config { writers: 4, rate: 20, ..Config::new(site.topology.addresses()[..site.members].to_vec()) };
     let writers = Writers::start(config.clone()).await.unwrap();
     site.ready(json!({})).await;
-    assert!(writers.acknowledged(50, PATIENCE).await);
+    assert!(writers.acknowledged(50, TIMEOUT).await);
 
     let backup = site.session(BACKUP, "FLUSH TABLES WITH READ LOCK").await;
     site.switch_over(1).await;
-    assert!(writers.acknowledged(50, PATIENCE).await);
+    assert!(writers.acknowledged(50, TIMEOUT).await);
     site.replicated(1, &[0, 2, REPORTING]).await;
     assert_events_run_on(&site, 1, &[0, 2, REPORTING]).await;
     backup.disconnect().await.unwrap();
@@ -48,18 +48,18 @@ async fn complex_cluster_switches_over_and_fails_over_without_losing_a_row() {
 
     site.add_reader(1);
     let backup = site.session(BACKUP, "FLUSH TABLES WITH READ LOCK").await;
-    assert!(writers.acknowledged(50, PATIENCE).await);
+    assert!(writers.acknowledged(50, TIMEOUT).await);
     site.failover_ready("True", "Ready").await;
     let new = site.fail_over(1).await;
     assert!([0, 2].contains(&new));
-    assert!(writers.acknowledged(50, PATIENCE).await);
+    assert!(writers.acknowledged(50, TIMEOUT).await);
     backup.disconnect().await.unwrap();
 
     let history = writers.stop().await;
     let replicas = [2 - new, BACKUP, REPORTING];
     site.replicated(new, &replicas).await;
     assert_events_run_on(&site, new, &replicas).await;
-    assert!(site.follows(REPORTING, crm).await, "{:?}\n{}", site.errors(REPORTING).await, site.scene.log_tail());
+    assert!(site.follows(REPORTING, crm).await, "{:?}\n{}", site.errors(REPORTING).await, site.fixture.log_tail());
     for index in [new].into_iter().chain(replicas) {
         let verdict = writers::check(&config, site.server(index).addr(), &history).await.unwrap();
         assert!(verdict.lost.is_empty() && verdict.unexpected.is_empty(), "server {index}: {verdict:?}");

@@ -24,27 +24,27 @@ fn run(server: &NameServer, to: &str, changed: &[(&str, &str)]) -> Output {
 #[tokio::test]
 async fn dns_hook_points_name_to_new_primary_and_rejects_older_epochs() {
     let server = NameServer::start().await.unwrap();
-    let reign = |to: &str, epoch: &str| {
+    let run_in_epoch = |to: &str, epoch: &str| {
         let output = run(&server, to, &[("BATON_EPOCH", epoch)]);
         assert_eq!(output.status.success(), output.stderr.is_empty(), "{output:?}");
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     };
-    let said = |to: &str| reign(to, "7");
-    assert_eq!(said("10.0.0.1:3306"), "shop.db.example now points to 10.0.0.1\n");
-    assert_eq!(said("10.0.0.1:3306"), "shop.db.example already points to 10.0.0.1\n");
-    assert_eq!(said("[2001:db8::1]:3306"), "shop.db.example now points to 2001:db8::1\n");
-    assert_eq!(said("db-2.example:3306"), "shop.db.example now points to db-2.example\n");
-    assert_eq!(said("10.0.0.2:3306"), "shop.db.example now points to 10.0.0.2\n");
-    assert_eq!(reign("10.0.0.2:3306", "9"), "shop.db.example already points to 10.0.0.2\n");
+    let printed = |to: &str| run_in_epoch(to, "7");
+    assert_eq!(printed("10.0.0.1:3306"), "shop.db.example now points to 10.0.0.1\n");
+    assert_eq!(printed("10.0.0.1:3306"), "shop.db.example already points to 10.0.0.1\n");
+    assert_eq!(printed("[2001:db8::1]:3306"), "shop.db.example now points to 2001:db8::1\n");
+    assert_eq!(printed("db-2.example:3306"), "shop.db.example now points to db-2.example\n");
+    assert_eq!(printed("10.0.0.2:3306"), "shop.db.example now points to 10.0.0.2\n");
+    assert_eq!(run_in_epoch("10.0.0.2:3306", "9"), "shop.db.example already points to 10.0.0.2\n");
     // Simulate a hook of an older epoch whose pod was still pending when the next switchover completed.
-    let late = reign("10.0.0.1:3306", "8");
+    let late = run_in_epoch("10.0.0.1:3306", "8");
     assert!(
         late.starts_with(
             "error: shop.db.example was not updated because it points to the primary of a later epoch (9)"
         ),
         "{late}"
     );
-    assert_eq!(reign("10.0.0.1:3306", "10"), "shop.db.example now points to 10.0.0.1\n");
+    assert_eq!(run_in_epoch("10.0.0.1:3306", "10"), "shop.db.example now points to 10.0.0.1\n");
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn dns_hook_creates_a_name_that_a_wildcard_covers() {
 #[tokio::test]
 async fn dns_hook_reports_failed_and_ignored_updates() {
     let server = NameServer::start().await.unwrap();
-    for (changed, told) in [
+    for (changed, expected) in [
         (("BATON_DNS_KEY_SECRET", "d3Jvbmc="), "DNS server 127.0.0.1"),
         (("BATON_DNS_KEY_SECRET", "%"), "invalid TSIG key: the secret is not valid Base64"),
         (("BATON_DNS_KEY_ALGORITHM", "hmac-md5"), "invalid TSIG key: unsupported algorithm hmac-md5"),
@@ -68,12 +68,12 @@ async fn dns_hook_reports_failed_and_ignored_updates() {
         (("BATON_DNS_SERVER", "127.0.0.1:1"), "request to DNS server 127.0.0.1:1 failed: "),
     ] {
         let output = run(&server, "10.0.0.1:3306", &[changed]);
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(1), "{changed:?}: {said}");
-        assert!(said.contains(told), "{changed:?}: {said}");
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{changed:?}: {printed}");
+        assert!(printed.contains(expected), "{changed:?}: {printed}");
     }
     // A CNAME cannot coexist with other records. The DNS server ignores the update but still reports success.
     let output = run(&server, "db-2.example:3306", &[("BATON_DNS_NAME", "mail.db.example")]);
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("accepted the update but did not apply it"), "{said}");
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert!(printed.contains("accepted the update but did not apply it"), "{printed}");
 }

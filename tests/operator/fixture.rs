@@ -22,12 +22,12 @@ use tokio::sync::RwLock;
 pub static API_SERVER: RwLock<()> = RwLock::const_new(());
 
 /// Generous timeout. Tests print the actual times instead of asserting the targets, because machines differ in speed.
-pub const PATIENCE: Duration = Duration::from_secs(40);
+pub const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Name of the file from which the operator reads failpoints.
-const STRIKES: &str = "strikes";
+const FAILPOINTS: &str = "strikes";
 
-pub struct Scene {
+pub struct Fixture {
     pub kubernetes: Kubernetes,
     pub operator: Operator,
     pub metrics: String,
@@ -53,7 +53,7 @@ pub fn free_address() -> String {
     free_port().unwrap().to_string()
 }
 
-impl Scene {
+impl Fixture {
     pub async fn new(name: &str) -> Self {
         Self::with(name, &[]).await
     }
@@ -87,23 +87,23 @@ impl Scene {
 
     /// Returns an environment variable that arms a one-time failpoint in a new process. `what` is a signal and a point,
     /// such as `KILL before:Claim`.
-    pub fn strike(&self, what: &str) -> String {
+    pub fn failpoint(&self, what: &str) -> String {
         let file = self.folder.path().join(what.replace([' ', ':'], "-"));
         std::fs::write(&file, what).unwrap();
         format!("BATON_STRIKE={}", file.display())
     }
 
     /// Arms a one-time failpoint in the running operator.
-    pub fn will_strike(&self, what: &str) {
-        std::fs::write(self.folder.path().join(STRIKES), what).unwrap();
+    pub fn arm_failpoint(&self, what: &str) {
+        std::fs::write(self.folder.path().join(FAILPOINTS), what).unwrap();
     }
 
-    pub fn has_struck(&self) -> bool {
-        std::fs::read_to_string(self.folder.path().join(STRIKES)).unwrap().is_empty()
+    pub fn failpoint_fired(&self) -> bool {
+        std::fs::read_to_string(self.folder.path().join(FAILPOINTS)).unwrap().is_empty()
     }
 
     /// Returns the path of a kubeconfig with exactly the permissions that the chart grants to Jobs.
-    pub fn rights_of_jobs(&self) -> String {
+    pub fn job_kubeconfig(&self) -> String {
         let path = |name: &str| self.folder.path().join(name).to_string_lossy().into_owned();
         let (objects, config) = (path("jobs.yaml"), path("job-kubeconfig"));
         let helm = run(&root().join("dev/kubernetes/build.sh").to_string_lossy(), &["helm"]).unwrap();
@@ -139,7 +139,7 @@ impl Scene {
         let is = |object: &DynamicObject| {
             condition(object, kind).is_some_and(|found| found["status"] == status && found["reason"] == reason)
         };
-        let waited = self.kubernetes.wait("MysqlCluster", name, &what, PATIENCE, is).await;
+        let waited = self.kubernetes.wait("MysqlCluster", name, &what, TIMEOUT, is).await;
         let object = waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail()));
         println!("{name}: {what} after {} ms", started.elapsed().as_millis());
         condition(&object, kind).unwrap()
@@ -147,7 +147,7 @@ impl Scene {
 
     pub async fn record(&self, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
         let status = |object: &DynamicObject| object.data.get("status").cloned().unwrap_or_default();
-        let waited = self.kubernetes.wait("MysqlFailover", name, what, PATIENCE, |object| is(&status(object))).await;
+        let waited = self.kubernetes.wait("MysqlFailover", name, what, TIMEOUT, |object| is(&status(object))).await;
         status(&waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())))
     }
 
@@ -169,7 +169,7 @@ impl Scene {
                 .iter()
                 .any(|phase| object.data["status"]["phase"] == *phase)
         };
-        let waited = self.kubernetes.wait(kind, name, "finished", PATIENCE, ended).await;
+        let waited = self.kubernetes.wait(kind, name, "finished", TIMEOUT, ended).await;
         waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())).data["status"].clone()
     }
 
@@ -234,7 +234,7 @@ impl Scene {
     pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let started = Instant::now();
         while !holds().await {
-            assert!(started.elapsed() < PATIENCE, "timed out waiting for: {what}\n{}", self.log_tail());
+            assert!(started.elapsed() < TIMEOUT, "timed out waiting for: {what}\n{}", self.log_tail());
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -242,8 +242,8 @@ impl Scene {
 
 fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Operator {
     let log: PathBuf = folder.path().join(format!("operator-{starts}.log"));
-    let strikes = format!("BATON_STRIKE={}", folder.path().join(STRIKES).display());
-    let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned(), strikes];
+    let failpoints = format!("BATON_STRIKE={}", folder.path().join(FAILPOINTS).display());
+    let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned(), failpoints];
     Operator::start_on(None, &program(), args, &environment, &log).unwrap()
 }
 

@@ -46,12 +46,12 @@ use tokio_util::sync::CancellationToken;
 use super::setup;
 
 /// A separate namespace for one test. `end` deletes it.
-struct Place {
+struct TestNamespace {
     client: Client,
     key: ClusterKey,
 }
 
-impl Place {
+impl TestNamespace {
     async fn new(name: &str) -> Self {
         let client = setup::with_resources().await;
         let api: Api<Namespace> = Api::all(client.clone());
@@ -103,39 +103,42 @@ fn recovery(epoch: u64, executor: &str) -> Recovery {
 
 #[tokio::test]
 async fn only_one_executor_wins_an_epoch() {
-    let place = Place::new("journal").await;
-    place.cluster(&seed()).await;
-    let (a, b) = (Records::new(&place.client, place.key.clone()), Records::new(&place.client, place.key.clone()));
+    let test_namespace = TestNamespace::new("journal").await;
+    test_namespace.cluster(&seed()).await;
+    let (a, b) = (
+        Records::new(&test_namespace.client, test_namespace.key.clone()),
+        Records::new(&test_namespace.client, test_namespace.key.clone()),
+    );
     let (ours, theirs) = (recovery(1, "a"), recovery(1, "b"));
     let (first, second) = tokio::join!(Box::pin(a.begin(&ours)), Box::pin(b.begin(&theirs)));
     assert!(first.is_ok() != second.is_ok(), "{first:?} {second:?}");
     assert!(matches!(first.and(second), Err(JournalError::Lost(_))));
-    assert_eq!(place.read().await.status.unwrap().epoch, Some(1));
+    assert_eq!(test_namespace.read().await.status.unwrap().epoch, Some(1));
     let taken = Box::pin(a.claim("shop-1", "c", None)).await.unwrap();
     assert_eq!(taken.executor, "c");
     for executor in ["a", "b"] {
         let late = Recovery { phase: Phase::Fencing, ..recovery(1, executor) };
-        let late = Box::pin(Records::new(&place.client, place.key.clone()).save(&late)).await;
+        let late = Box::pin(Records::new(&test_namespace.client, test_namespace.key.clone()).save(&late)).await;
         assert!(matches!(late, Err(JournalError::Lost(_))), "{late:?}");
     }
     Box::pin(a.save(&Recovery { phase: Phase::Succeeded, ..taken })).await.unwrap();
-    let records: Api<MysqlFailover> = place.api();
+    let records: Api<MysqlFailover> = test_namespace.api();
     let annotation = json!({ "metadata": { "annotations": { "mysql.baton.dev/acknowledged-by": "ada" } } });
     let record = records.patch("shop-1", &PatchParams::default(), &Patch::Merge(annotation)).await.unwrap();
     assert!(acknowledge(&records, &record).await.unwrap());
     let found = history(&[records.get("shop-1").await.unwrap()], "shop", Timestamp::now());
     assert!(found.past[0].acknowledged && found.unfinished.is_none());
-    place.end().await;
+    test_namespace.end().await;
 }
 
 #[tokio::test]
 async fn routing_maintains_service_and_endpoint_slice() {
-    let place = Place::new("routing").await;
-    let uid = place.cluster(&seed()).await.uid().unwrap();
-    let wish = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
-    let routing = Routing::new(&place.client, place.key.clone(), &uid, wish.clone());
+    let test_namespace = TestNamespace::new("routing").await;
+    let uid = test_namespace.cluster(&seed()).await.uid().unwrap();
+    let service_spec = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
+    let routing = Routing::new(&test_namespace.client, test_namespace.key.clone(), &uid, service_spec.clone());
     routing.ensure().await.unwrap();
-    let slices: Api<EndpointSlice> = place.api();
+    let slices: Api<EndpointSlice> = test_namespace.api();
     for server in ["10.0.0.1:3306", "10.0.0.2:3307", "[2001:db8::1]:3306", "10.0.0.3:3306"] {
         routing.publish(Some(&addr(server))).await.unwrap();
         let all = slices.list(&kube::api::ListParams::default()).await.unwrap();
@@ -144,16 +147,16 @@ async fn routing_maintains_service_and_endpoint_slice() {
         assert_eq!(endpoints[0].addresses, [addr(server).host()]);
     }
     let before = slices.get("shop-primary-baton").await.unwrap().resource_version();
-    let restarted = Routing::new(&place.client, place.key.clone(), &uid, wish);
+    let restarted = Routing::new(&test_namespace.client, test_namespace.key.clone(), &uid, service_spec);
     restarted.ensure().await.unwrap();
     restarted.publish(Some(&addr("10.0.0.3:3306"))).await.unwrap();
     assert_eq!(slices.get("shop-primary-baton").await.unwrap().resource_version(), before);
     restarted.withdraw().await.unwrap();
     let left = slices.get("shop-primary-baton").await.unwrap().endpoints;
     assert!(left.unwrap_or_default().is_empty());
-    readers_are_led(&place, &uid).await;
-    place.api::<MysqlCluster>().delete("shop", &DeleteParams::background()).await.unwrap();
-    let services: Api<Service> = place.api();
+    check_replica_service(&test_namespace, &uid).await;
+    test_namespace.api::<MysqlCluster>().delete("shop", &DeleteParams::background()).await.unwrap();
+    let services: Api<Service> = test_namespace.api();
     let collected = async {
         while services.get_opt("shop-primary").await.unwrap().is_some() {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -161,26 +164,29 @@ async fn routing_maintains_service_and_endpoint_slice() {
     };
     // The garbage collector only learns about a new kind at its next discovery, which runs every 30 s.
     timeout(Duration::from_secs(200), collected).await.expect("the Service must be deleted with its MysqlCluster");
-    place.end().await;
+    test_namespace.end().await;
 }
 
 /// Tests the replica Service. Fields that the API server adds to an EndpointSlice must not cause it to be rewritten.
-async fn readers_are_led(place: &Place, uid: &str) {
-    let readers = Readers::new(&place.client, place.key.clone(), uid);
-    let wish = Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica };
+async fn check_replica_service(test_namespace: &TestNamespace, uid: &str) {
+    let readers = Readers::new(&test_namespace.client, test_namespace.key.clone(), uid);
+    let service_spec = Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica };
     let to = BTreeSet::from(["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307"].map(addr));
     let leaving = BTreeSet::from([addr("10.0.0.3:3306")]);
-    assert!(readers.lead(&wish, &to, &leaving).await.unwrap());
-    assert!(!readers.lead(&wish, &to, &leaving).await.unwrap(), "an unchanged EndpointSlice must not be rewritten");
-    assert!(readers.lead(&wish, &BTreeSet::new(), &leaving).await.unwrap());
+    assert!(readers.lead(&service_spec, &to, &leaving).await.unwrap());
+    assert!(
+        !readers.lead(&service_spec, &to, &leaving).await.unwrap(),
+        "an unchanged EndpointSlice must not be rewritten"
+    );
+    assert!(readers.lead(&service_spec, &BTreeSet::new(), &leaving).await.unwrap());
     let labels = kube::api::ListParams::default().labels("mysql.baton.dev/role=replica");
-    assert_eq!(place.api::<EndpointSlice>().list(&labels).await.unwrap().items, []);
+    assert_eq!(test_namespace.api::<EndpointSlice>().list(&labels).await.unwrap().items, []);
 }
 
 #[tokio::test]
 async fn unchanged_status_is_not_rewritten() {
-    let place = Place::new("status").await;
-    place.cluster(&seed()).await;
+    let test_namespace = TestNamespace::new("status").await;
+    test_namespace.cluster(&seed()).await;
     let problem = Problem { category: "SecretMissing".to_owned(), message: "secret s does not exist".to_owned() };
     let shown = Shown {
         instructions: std::collections::BTreeMap::new(),
@@ -195,12 +201,12 @@ async fn unchanged_status_is_not_rewritten() {
         routing: None,
         routes: None,
     };
-    assert!(Shower::new(&place.client, &place.key).write(&shown).await.unwrap());
-    assert!(!Shower::new(&place.client, &place.key).write(&shown).await.unwrap());
-    let status = place.read().await.status.unwrap();
+    assert!(Shower::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
+    assert!(!Shower::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
+    let status = test_namespace.read().await.status.unwrap();
     let stalled = status.conditions.iter().find(|condition| condition.type_ == "Stalled").unwrap();
     assert_eq!((stalled.status.as_str(), stalled.reason.as_str()), ("True", "SecretMissing"));
-    place.end().await;
+    test_namespace.end().await;
 }
 
 async fn next(changes: &mut mpsc::Receiver<ClusterChange>) -> Change {
@@ -218,25 +224,25 @@ fn pod(name: &str) -> Pod {
 
 #[tokio::test]
 async fn the_controller_follows_objects_pods_and_secrets() {
-    let place = Place::new("controller").await;
+    let test_namespace = TestNamespace::new("controller").await;
     let (sender, mut changes) = mpsc::channel(16);
     let stop = CancellationToken::new();
-    let scope = Scope::Namespaces(vec![place.key.namespace.clone()]);
-    let controller = Controller::new(&place.client, scope, sender);
+    let scope = Scope::Namespaces(vec![test_namespace.key.namespace.clone()]);
+    let controller = Controller::new(&test_namespace.client, scope, sender);
     tokio::spawn(controller.clone().run(stop.clone()));
-    place.cluster(&json!({ "podSelector": { "matchLabels": { "app": "shop" } } })).await;
+    test_namespace.cluster(&json!({ "podSelector": { "matchLabels": { "app": "shop" } } })).await;
     let refused = next(&mut changes).await;
     assert!(matches!(&refused, Change::Invalid(refusal) if refusal.problem.category == "SecretMissing"), "{refused:?}");
     let secret: Secret = serde_json::from_value(json!({
         "metadata": { "name": "s" }, "stringData": { "username": "baton", "password": "p" },
     }))
     .unwrap();
-    place.api::<Secret>().create(&PostParams::default(), &secret).await.unwrap();
+    test_namespace.api::<Secret>().create(&PostParams::default(), &secret).await.unwrap();
     let Change::Desired(desired) = next(&mut changes).await else {
         panic!("expected a desired state after the Secret was created")
     };
     assert!(desired.policy.servers.is_empty());
-    let pods: Api<Pod> = place.api();
+    let pods: Api<Pod> = test_namespace.api();
     pods.create(&PostParams::default(), &pod("a")).await.unwrap();
     let status = json!({ "status": { "podIP": "10.0.0.1", "podIPs": [{ "ip": "10.0.0.1" }], "phase": "Running" } });
     pods.patch_status("a", &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
@@ -255,36 +261,36 @@ async fn the_controller_follows_objects_pods_and_secrets() {
             false => assert!(desired.leaving.keys().eq([&addr("10.0.0.1:3306")])),
         }
     }
-    place.api::<MysqlCluster>().delete("shop", &DeleteParams::default()).await.unwrap();
+    test_namespace.api::<MysqlCluster>().delete("shop", &DeleteParams::default()).await.unwrap();
     assert!(matches!(next(&mut changes).await, Change::Gone));
     stop.cancel();
-    place.end().await;
+    test_namespace.end().await;
 }
 
 #[tokio::test]
 async fn token_grants_the_permissions_of_its_service_account() {
-    let place = Place::new("reviews").await;
-    let (namespace, create) = (place.key.namespace.clone(), PostParams::default());
-    let accounts: Api<ServiceAccount> = place.api();
+    let test_namespace = TestNamespace::new("reviews").await;
+    let (namespace, create) = (test_namespace.key.namespace.clone(), PostParams::default());
+    let accounts: Api<ServiceAccount> = test_namespace.api();
     accounts.create(&create, &from_value(json!({ "metadata": { "name": "ann" } })).unwrap()).await.unwrap();
     let rules = json!([{ "apiGroups": ["mysql.baton.dev"], "resources": ["mysqlclusters"], "verbs": ["get"] }]);
     let role: Role = from_value(json!({ "metadata": { "name": "readers" }, "rules": rules })).unwrap();
-    place.api().create(&create, &role).await.unwrap();
+    test_namespace.api().create(&create, &role).await.unwrap();
     let binding: RoleBinding = from_value(json!({
         "metadata": { "name": "readers" },
         "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "readers" },
         "subjects": [{ "kind": "ServiceAccount", "name": "ann", "namespace": namespace }],
     }))
     .unwrap();
-    place.api().create(&create, &binding).await.unwrap();
+    test_namespace.api().create(&create, &binding).await.unwrap();
     let request: TokenRequest = from_value(json!({ "spec": { "audiences": [] } })).unwrap();
     let token = accounts.create_token_request("ann", &create, &request).await.unwrap().status.unwrap().token.unwrap();
 
-    assert_eq!(reviews::holder(&place.client, &"stolen".into()).await.unwrap(), None);
-    let ann = reviews::holder(&place.client, &token.into()).await.unwrap().unwrap();
+    assert_eq!(reviews::holder(&test_namespace.client, &"stolen".into()).await.unwrap(), None);
+    let ann = reviews::holder(&test_namespace.client, &token.into()).await.unwrap().unwrap();
     assert_eq!(ann.username, Some(format!("system:serviceaccount:{namespace}:ann")));
     let here = [namespace];
-    let may = async |namespaces, rights| reviews::may(&place.client, &ann, namespaces, rights).await.unwrap();
+    let may = async |namespaces, rights| reviews::may(&test_namespace.client, &ann, namespaces, rights).await.unwrap();
     // A RoleBinding takes effect only after the API server's authorizer has observed it.
     let bound = async {
         while !may(&here, READING).await {
@@ -293,5 +299,5 @@ async fn token_grants_the_permissions_of_its_service_account() {
     };
     timeout(Duration::from_secs(10), bound).await.expect("the RoleBinding must grant read access");
     assert!(!may(&here, CHANGING).await && !may(&[], READING).await);
-    place.end().await;
+    test_namespace.end().await;
 }
