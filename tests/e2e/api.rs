@@ -148,7 +148,7 @@ impl Api {
         for (call, more) in [("begin-downtime", "/somebody/a-test/1m"), ("end-downtime", "")] {
             let path = format!("api/{call}/{}{more}", replica.replace(':', "/"));
             let (code, told) = self.ask(reader, &path).await;
-            assert!(code == 403 && told.contains("may only read"), "{call}: {code} {told}");
+            assert!(code == 403 && told.contains("has read-only access"), "{call}: {code} {told}");
             let (code, told) = self.ask(power, &path).await;
             assert_eq!(code, 200, "{call}: {told}");
 

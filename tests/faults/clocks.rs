@@ -201,13 +201,14 @@ async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     stage.failed_over(0, PATIENCE).await?;
     sleep(Duration::from_secs(2)).await;
     let log = std::fs::read_to_string(stage.pods[0].log_file())?;
-    let opened = log.lines().any(|line| line.contains("Unfence on ") && line.contains(" done in "));
+    let opened =
+        log.lines().any(|line| line.contains("recovery step succeeded") && line.contains(r#""step":"Unfence""#));
     ensure!(by_ms > 0 || late || !opened, "the leader that was frozen let clients write; {}", stage.logs());
     // The server checks two deadlines: first whether the statement arrived in time, then whether the promotion lock is
     // still valid.
-    let refused =
-        ["the server stays as it is", "it was too late to unfence"].into_iter().any(|told| log.contains(told));
-    let ended = refused || log.contains("the claim has ended");
+    let refused = log.contains("the promotion lock has expired on the server's clock")
+        || log.contains("SET GLOBAL read_only = OFF had no effect because it arrived after its deadline");
+    let ended = refused || log.contains("the promotion lock has expired or was lost");
     ensure!(by_ms < 0 || late || ended, "the claim outlived its deadline; {}", stage.logs());
     let seen = match () {
         () if late => "froze too late: clients could write already",

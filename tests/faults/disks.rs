@@ -10,7 +10,7 @@ use super::{
     judge::{Expect, Report},
     scenario::{Scenario, scenario},
     stage::{PATIENCE, Setup, Stage},
-    stalls::detect_only,
+    stalls::{detect_only, shows_stall},
 };
 
 /// Target (p99) for the write pause when a disk stalls or is full, in milliseconds.
@@ -108,8 +108,7 @@ async fn full_and_hanging(name: String) -> anyhow::Result<Report> {
     fill_with_redo_left(&mut stage, 0).await?;
     stage.failed_over(0, PATIENCE).await?;
     let record = stage.records().await?.pop().unwrap_or_default();
-    let hangs = record["evidence"].to_string().contains("commits hang");
-    ensure!(hangs, "it was replaced for another reason: {}", record["evidence"]);
+    ensure!(shows_stall(&record), "it was replaced for another reason: {}", record["evidence"]);
     free(&stage, 0)?;
     stage.bring_back(0).await?;
     stage.judge(Expect::default()).await

@@ -140,7 +140,9 @@ async fn candidate(name: String, point: &'static str) -> anyhow::Result<Report> 
         // promoted, and a user must make the candidate writable.
         let named = async |stage: &Stage| {
             let records = stage.records().await?;
-            Ok(records.iter().any(|record| record["message"].as_str().is_some_and(|told| told.contains("open it"))))
+            Ok(records
+                .iter()
+                .any(|record| record["message"].as_str().is_some_and(|told| told.contains("make it writable"))))
         };
         stage.until("told to open it", PATIENCE, named).await?;
         open_by_hand(&stage, chosen).await?;

@@ -226,7 +226,8 @@ mod tests {
         methods.filter_map(|method| method.split('(').next()).collect()
     }
 
-    /// Returns the failpoint names that occur as string literals in the implementation of a port method.
+    /// Returns the failpoint names that occur as string literals in the implementation of a port method. Literals with
+    /// a space are error messages.
     fn passed(method: &str) -> Vec<&'static str> {
         let body = WORLD.split(&format!("async fn {method}(")).nth(1).unwrap_or_default();
         let body = body.split("\n    }\n").next().unwrap_or_default();
@@ -234,7 +235,7 @@ mod tests {
         body.split('"')
             .skip(1)
             .step_by(2)
-            .filter(|name| name.starts_with(|first: char| first.is_ascii_uppercase()))
+            .filter(|name| name.starts_with(|first: char| first.is_ascii_uppercase()) && !name.contains(' '))
             .collect()
     }
 

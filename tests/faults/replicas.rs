@@ -134,7 +134,10 @@ async fn all_corrupt(name: String) -> anyhow::Result<Report> {
     let record = stage.records().await?.pop().unwrap_or_default();
     let (message, candidates) = (record["message"].to_string(), record["candidates"].to_string());
     ensure!(message.contains(&format!(": {missing}\"")), "{missing} are not named: {message}");
-    ensure!(candidates.matches("applier stopped with error").count() == 2, "not told which are broken: {candidates}");
+    // A replica is rejected either during candidate selection or after it was chosen.
+    let reasons = ["the applier thread stopped with error", "the applier stopped with error"];
+    let broken: usize = reasons.into_iter().map(|reason| candidates.matches(reason).count()).sum();
+    ensure!(broken == 2, "not told which are broken: {candidates}");
     let (status, reason, _) = stage.condition("FailoverReady").await?;
     ensure!(status == "False", "FailoverReady is {status}: {reason}");
     stage.heal()?;
@@ -322,7 +325,7 @@ async fn wipe(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
 async fn shown_empty(stage: &Stage, index: usize) -> anyhow::Result<bool> {
     let (status, addr) = (stage.status().await?, stage.server(index).addr().to_string());
     let mut servers = status["servers"].as_array().into_iter().flatten();
-    let empty = |server: &Value| server["problems"].to_string().contains("it has no transactions");
+    let empty = |server: &Value| server["problems"].to_string().contains("the server has no transactions");
     Ok(servers.any(|server| server["address"] == addr.as_str() && empty(server)))
 }
 

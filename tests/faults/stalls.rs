@@ -63,6 +63,12 @@ pub fn detect_only() -> Setup {
     Setup { spec: json!({ "failover": { "stalledPrimary": "DetectOnly" } }), ..volumes(&[1]) }
 }
 
+/// Checks whether the evidence in a MysqlFailover's status reports hanging commits.
+pub fn shows_stall(record: &Value) -> bool {
+    let evidence = record["evidence"].to_string();
+    evidence.contains("has hanging commits") || evidence.contains("commits hang, so the server is fenced")
+}
+
 /// Guard of a frozen file system. Thaws it when dropped, because processes that are blocked on it could otherwise never
 /// exit.
 pub struct Frozen {
@@ -140,8 +146,7 @@ async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
     stage.until(&format!("frozen {point}"), PATIENCE, struck).await?;
     let record = stage.records().await?.pop().context("no record")?;
     ensure!(record["timings"]["writable"].is_null(), "clients could write already: {record}");
-    let hangs = record["evidence"].to_string().contains("commits hang");
-    ensure!(hangs, "it was replaced for another reason: {}", record["evidence"]);
+    ensure!(shows_stall(&record), "it was replaced for another reason: {}", record["evidence"]);
     drop(frozen);
     sleep(Duration::from_millis(300)).await;
     stage.pods[leader].signal(Signal::Continue)?;
