@@ -135,7 +135,7 @@ impl Operators {
 
     /// Kills the leader and treats the standby operator as the new leader.
     fn lose_leader(&mut self) -> anyhow::Result<()> {
-        let next = self.standby.take().context("nobody stands by")?;
+        let next = self.standby.take().context("no standby operator is running")?;
         let mut dead = std::mem::replace(&mut self.leader, next);
         dead.signal(Signal::Kill)?;
         Ok(())
@@ -181,7 +181,7 @@ async fn main() -> anyhow::Result<()> {
         std::fs::copy(operators.leader.log(), out.join("operator.log"))?;
         let case = case.with_context(|| format!("the operator's log is {}", out.join("operator.log").display()))?;
         if !operators.leader.is_running() {
-            bail!("the operator ended; its log is {}", out.join("operator.log").display());
+            bail!("the operator exited; its log is {}", out.join("operator.log").display());
         }
         std::fs::write(out.join(format!("failover-{}.json", case.name)), serde_json::to_vec_pretty(&case)?)?;
         cases.push(case);
@@ -216,7 +216,7 @@ async fn run_case(cli: &Cli, kubernetes: &Kubernetes, operators: &mut Operators,
             }
         }
     }
-    eprintln!("{name}: {:.1} s a run", started.elapsed().as_secs_f64() / f64::from(cli.runs));
+    eprintln!("{name}: {:.1} s per run", started.elapsed().as_secs_f64() / f64::from(cli.runs));
     summarize(name, runs, failed)
 }
 
@@ -261,21 +261,21 @@ async fn fail_over(
     let state = async {
         tokio::time::sleep(LATE).await;
         let state = kubernetes.state_of(name).await;
-        eprintln!("{name}: nobody writes after {} s; {state}", LATE.as_secs());
+        eprintln!("{name}: clients still cannot write after {} s; {state}", LATE.as_secs());
         std::future::pending::<std::convert::Infallible>().await
     };
     let (report, mut topology) = tokio::select! {
         finished = trial.finish(WRITABLE_DEADLINE) => finished?,
         never = state => match never {},
     };
-    let record = kubernetes.failover_of(name).await?.context("writable, but there is no failover record")?;
+    let record = kubernetes.failover_of(name).await?.context("clients can write, but no MysqlFailover exists")?;
     let done = |object: &_| ["Succeeded", "Failed", "Refused"].contains(&text(object, "/status/phase").as_str());
     let record_name = record.metadata.name.clone().unwrap_or_default();
     let record = kubernetes.wait("MysqlFailover", &record_name, "complete", COMPLETE_DEADLINE, done).await?;
     let of_record = |path: &str| record.data.pointer(path).cloned().unwrap_or_default();
     let (timings, steps) = (of_record("/status/timings"), of_record("/status/steps"));
     let rejoined_ms = if cli.rejoin { rejoin(kubernetes, name, &mut topology).await? } else { None };
-    let back = || rollback::took_ms(&steps, &report.gap.from).context("the old primary was not opened again");
+    let back = || rollback::took_ms(&steps, &report.gap.from).context("the old primary was not made writable again");
     let rolled_back_ms = (fault == Fault::Rollback).then(back).transpose()?;
     let hook_jobs_ms = match jobs {
         Some(jobs) => jobs.wait_ms(&record_name, &of_record("/status")).await,

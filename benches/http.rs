@@ -77,7 +77,7 @@ async fn changes(cli: &Cli, world: &World, address: SocketAddr) {
         }
         times.push(started.elapsed());
     }
-    println!("| changes | told after ms: median (slowest) |\n| --- | --- |");
+    println!("| changes | shown after ms: median (slowest) |\n| --- | --- |");
     println!("| {} | {:.0} ({:.0}) |", cli.changes, percentile(&mut times, 50), percentile(&mut times, 100));
 }
 

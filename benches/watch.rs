@@ -86,7 +86,7 @@ async fn main() -> anyhow::Result<()> {
     let pids: Vec<_> = servers.filter_map(|server| server.pid()).collect();
     let memory_kb: u64 = pids.iter().map(|pid| status_kb(*pid, "VmRSS")).sum::<anyhow::Result<u64>>()?;
     let count = topologies.iter().map(|topology| topology.servers.len()).sum::<usize>();
-    eprintln!("{count} servers run and take {} MiB", memory_kb / 1024);
+    eprintln!("{count} servers are running and use {} MiB", memory_kb / 1024);
     if cli.servers_only {
         return Ok(());
     }
@@ -96,7 +96,7 @@ async fn main() -> anyhow::Result<()> {
 
 /// Gives every thread of a process the lowest priority. The nice value is per thread, and new threads inherit it.
 fn give_way(pid: u32) -> anyhow::Result<()> {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).context("a server is gone")?;
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).context("a server has exited")?;
     let threads = threads.map(|thread| Ok(thread?.file_name())).collect::<std::io::Result<Vec<_>>>()?;
     let renice = Command::new("renice").args(["-n", "19", "-p"]).args(threads).stdout(Stdio::null()).status();
     // Ignore the exit status: `renice` also fails if one of the threads has exited in the meantime.
@@ -113,7 +113,7 @@ async fn start_servers(cli: &Cli) -> anyhow::Result<Vec<Topology>> {
     for number in 1..=cli.clusters {
         let options = Options { durable: false, more: more.clone(), ..Options::new(Series::Mysql56, 3) };
         topologies.push(Topology::start(&options).await?);
-        eprintln!("cluster {number}/{} runs", cli.clusters);
+        eprintln!("cluster {number}/{} is running", cli.clusters);
     }
     Ok(topologies)
 }
@@ -148,7 +148,7 @@ async fn measure(cli: &Cli, topologies: &[Topology]) -> anyhow::Result<()> {
         let out = root.join("target/bench");
         std::fs::create_dir_all(&out)?;
         std::fs::copy(operator.log(), out.join("operator.log"))?;
-        bail!("the operator ended; its log is {}", out.join("operator.log").display());
+        bail!("the operator exited; its log is {}", out.join("operator.log").display());
     }
     if let (Ok(()), Some(name), Some(topology)) = (&result, names.first(), topologies.first()) {
         ask(cli.times, name, topology).await?;
@@ -189,7 +189,7 @@ async fn measure_operator(
 async fn ask(times: usize, cluster: &str, topology: &Topology) -> anyhow::Result<()> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, API_PORT));
     let server = topology.servers.first().context("no servers")?.addr();
-    println!("\nThe API and the page meanwhile:\n");
+    println!("\nThe API and the web page while probing:\n");
     answers(times, address, Who::Script, &calls(cluster, &format!("{}/{}", server.host(), server.port()))).await;
     println!();
     answers(times, address, Who::Browser, &pages(NAMESPACE, cluster)).await;
@@ -207,7 +207,7 @@ async fn versions(kubernetes: &Kubernetes) -> anyhow::Result<BTreeMap<String, St
 
 /// Returns the user and system time of a process in clock ticks (fields 14 and 15 of `stat` in proc(5)).
 fn cpu_ticks(pid: u32) -> anyhow::Result<u64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).context("the operator is gone")?;
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).context("the operator has exited")?;
     let (_, fields) = stat.rsplit_once(") ").context("stat has no command")?;
     let field = |index: usize| fields.split(' ').nth(index).and_then(|text| text.parse::<u64>().ok());
     Ok(field(11).context("no user time")? + field(12).context("no system time")?)
@@ -221,7 +221,7 @@ fn seconds(ticks: u64) -> anyhow::Result<f64> {
 
 /// Returns a value from `/proc/PID/status` in KiB.
 fn status_kb(pid: u32, name: &str) -> anyhow::Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("the process is gone")?;
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("the process has exited")?;
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     Ok(line.and_then(|line| line.split_whitespace().next()).context("no such line")?.parse()?)
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What Prometheus says of the alerts and of the dashboards' queries: whether it understands them, and when the alerts
-# fire (tests/alerts).
+# Checks that Prometheus accepts the alerts and the dashboards' queries, and that the alerts fire when expected
+# (tests/alerts).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Plays real faults on real servers, operators and a real API server, and says what came of each:
-# dev/faults.sh [NAME,... [TEST]]. An hour for all of them; the build takes minutes the first time. BATON_TIMES=20 plays
-# each so often and says what came of all. BATON_SERIES=8.0 plays them on that MySQL, but for those that name one.
+# Usage: dev/faults.sh [NAME,... [TEST]]
+# Injects faults into real servers, operators and an API server, and prints the result of each scenario. All scenarios
+# take an hour, and the first build takes minutes. BATON_TIMES=20 runs each scenario 20 times and prints percentiles.
+# BATON_SERIES=8.0 selects the MySQL series for scenarios that do not name one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh

@@ -21,5 +21,5 @@ mkdir "$work/clusters"
 cp manifests/examples/existing-servers.yaml "$work/clusters/"
 built="$("$flux" build kustomization mysql-clusters --dry-run --path "$work/clusters" --kustomization-file "$examples/clusters.yaml")"
 grep -q '^kind: MysqlCluster$' <<<"$built" || die "Flux does not build the cluster: $built"
-say "Flux takes the examples"
+say "Flux accepts the examples"
 kubectl delete --wait=false --filename "$work/definitions.yaml" >/dev/null

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Whether GitOps tools understand what is there for them: the examples fit the schemas of Argo CD and Flux, Argo CD's health
-# check says what it should (the script runs in Lua, as it does there), and Kustomize builds what it is to build.
+# Checks the GitOps support: the examples match the schemas of Argo CD and Flux, Argo CD's Lua health check returns the
+# expected results, and Kustomize builds the expected objects.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
@@ -14,7 +14,7 @@ kubectl="$(dev/kubernetes/build.sh kubectl)/kubectl"
 kinds() { grep -c '^kind: '; }
 
 [ "$("$kubectl" kustomize manifests | kinds)" = "$(kinds <manifests/baton.yaml)" ] ||
-  die "manifests/kustomization.yaml does not build what manifests/baton.yaml has"
+  die "manifests/kustomization.yaml does not build the same objects as manifests/baton.yaml"
 checks="$("$kubectl" kustomize manifests/gitops/argocd | grep -c 'baton.dev_Mysql')"
 # Argo CD takes what has no status for healthy.
 [ "$checks" = "$(grep -l 'subresources:' crds/*.yaml | wc -l)" ] ||

@@ -45,10 +45,10 @@ metadata:
   name: baton
 spec:
   version: v$version
-  shortDescription: See and switch over MySQL clusters
+  shortDescription: Inspect and switch over MySQL clusters
   description: |
     Shows the MySQL replication clusters that the operator Baton keeps available, explains what it would do and why,
-    hands primaries over, forces failovers, pauses automation and gathers logs.
+    runs switchovers, forces failovers, pauses automation and collects logs.
   caveats: |
     The operator and its custom resources must be installed in the cluster.
   platforms:

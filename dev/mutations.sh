@@ -1,8 +1,7 @@
 #!/bin/bash
-# Switches each safety rule off in turn, runs seeds of the simulation until one breaks an invariant, and
-# writes docs/safety-rules.md; before that, some of them in worlds that are searched completely (crates/baton-core/tests/model).
-# Some are tried on a real server, which is fetched where it is missing. Fails when nothing notices. BATON_RULE=NAME tries that
-# rule alone, without those worlds, and writes nothing.
+# Disables each safety rule in turn and fails if no test detects that. Runs the model checker (crates/baton-core/tests/model)
+# first, then the simulation and the dedicated tests, and writes docs/safety-rules.md. Some tests use a real server, which
+# is fetched if it is missing. BATON_RULE=NAME tests only that rule, skips the model checker and writes nothing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export BATON_BLESS=1

@@ -43,7 +43,7 @@ attested cyclonedx "$image" | jq -e 'any(.components[]; .name == "kube") and all
 "$helm" template baton "oci://${chart%@*}" --plain-http | grep -F "image:" | grep -qF "$image" || die "the chart runs another image"
 # A modified image must fail verification.
 other="$("$crane" mutate "$image" --label changed=yes --tag "$target/baton:other" 2>>"$work/log")"
-! "$cosign" verify "${check[@]}" "$other" >/dev/null 2>&1 || die "$other passes for signed"
+! "$cosign" verify "${check[@]}" "$other" >/dev/null 2>&1 || die "$other is unsigned but passed verification"
 # Archives for two architectures become one signed image. The arm64 archive is the same image with another platform.
 for architecture in amd64 arm64; do
   "$crane" mutate "$image" --set-platform "linux/$architecture" --output "$work/$architecture.tar" 2>>"$work/log"
@@ -59,6 +59,6 @@ done
 git clone --quiet . "$work/tree" 2>>"$work/log"
 cp dev/release.sh "$work/tree/dev/"
 touch "$work/tree/new"
-! env -u BATON_BINARY "$work/tree/dev/release.sh" "$target" 2>"$work/refused" || die "a release was made of changes that are in no commit"
-grep -qF '?? new' "$work/refused" || die "a release fails for another reason than changes: $(cat "$work/refused")"
+! env -u BATON_BINARY "$work/tree/dev/release.sh" "$target" 2>"$work/refused" || die "dev/release.sh accepted uncommitted changes"
+grep -qF '?? new' "$work/refused" || die "dev/release.sh failed, but not because of uncommitted changes: $(cat "$work/refused")"
 say "- the release is signed, has an SBOM and a provenance, and its chart runs its image"

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Noise without cause for a failover, for so many hours (0.25 is a quarter of one): dev/soak.sh HOURS. Fails on a
-# needless failover, a lost row, a write to the API server while nothing happens, or memory that grows. BATON_SEED
-# plays the noise of an earlier run again; each prints its own.
+# Usage: dev/soak.sh HOURS     fractions such as 0.25 are allowed
+# Injects faults that do not justify a failover. Fails on an unnecessary failover, a lost row, an API server write in a
+# quiet interval, or memory growth. Each run prints its seed, and BATON_SEED repeats the faults of an earlier run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh

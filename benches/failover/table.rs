@@ -88,9 +88,11 @@ const COLUMNS: &Columns = &[
         case.rejoined_ms.map_or("-".to_owned(), |sample| format!("{}, {}", brief(sample), sample.count))
     }),
     ("rolled back ms median (min, p99, max)", |case| case.rolled_back_ms.map_or("-".to_owned(), full)),
-    ("refused in the gap, else", |case| errors(case, |errors| (errors.refused, errors.refused_else))),
-    ("no answer in the gap, else", |case| errors(case, |errors| (errors.unknown, errors.unknown_else))),
-    ("rows acknowledged", |case| case.acknowledged.to_string()),
+    ("rejected writes in the gap, outside it", |case| errors(case, |errors| (errors.refused, errors.refused_else))),
+    ("writes without a response in the gap, outside it", |case| {
+        errors(case, |errors| (errors.unknown, errors.unknown_else))
+    }),
+    ("rows confirmed", |case| case.acknowledged.to_string()),
     ("lost", |case| case.lost.to_string()),
     ("failed", |case| (case.failed.len() + case.restless).to_string()),
 ];

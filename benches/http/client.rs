@@ -71,7 +71,7 @@ impl Client {
         self.0.write_all(request.as_bytes()).await.unwrap();
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            assert!(self.0.read_line(&mut head).await.unwrap() > 0, "{path}: no answer");
+            assert!(self.0.read_line(&mut head).await.unwrap() > 0, "{path}: no response");
         }
         let refused = !head.starts_with("HTTP/1.1 200");
         let said = if refused { self.0.fill_buf().await.unwrap() } else { &[] };
@@ -126,7 +126,7 @@ pub(super) fn percentile(times: &mut [Duration], percent: usize) -> f64 {
 
 /// Requests each path `times` times, or until its time limit expires, and prints one table row per path.
 pub(super) async fn answers(times: usize, address: SocketAddr, who: Who, paths: &[String]) {
-    println!("| asked | times | first byte ms: median (p99) | all of it ms: median (p99) | kB sent | kB unpacked |");
+    println!("| path | requests | first byte ms: median (p99) | total ms: median (p99) | kB sent | kB decompressed |");
     println!("| --- | --- | --- | --- | --- | --- |");
     for path in paths {
         let mut client = Client::new(address, who).await;

@@ -1,4 +1,4 @@
-# All that Baton is told: which pods, with which account, how quickly, and the Service for writing.
+# Baton's whole configuration: the pods, the account, the detection speed, and the Service for writes.
 apiVersion: v1
 kind: Secret
 metadata: {name: shop-baton}

@@ -4,13 +4,13 @@ set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# The image keeps its name when its content changes; this makes new pods of it.
+# The image keeps its name when its content changes; this annotation forces new pods.
 content="$(basename "$(dirname "$("$BATON_ROOT/dev/images/build.sh" baton)")")"
 
 # owner: which release the custom resource definitions belong to, if any.
 owner() {
   kubectl get crd mysqlclusters.mysql.baton.dev --ignore-not-found --output json |
-    jq -r '.metadata.annotations["meta.helm.sh/release-name"] // "somebody else"'
+    jq -r '.metadata.annotations["meta.helm.sh/release-name"] // "not managed by Helm"'
 }
 
 install() {

@@ -58,8 +58,7 @@ is_true() {
     any(.type == $type and .status == "True" and .observedGeneration == $now)' >/dev/null
 }
 
-# healthy: every server answers, one is the primary, all others follow it, and another of them
-# could take over.
+# healthy: every server responds, one is the primary, all others replicate from it, and a failover is possible.
 healthy() {
   shop | jq -e --argjson count "$servers" '.status | .primary as $primary | .servers // [] |
     length == $count and all(.state == "Answering") and
@@ -67,7 +66,7 @@ healthy() {
     is_true Ready && is_true FailoverReady
 }
 
-# quarantined ADDRESS: prints why Baton keeps this server apart; fails when it does not.
+# quarantined ADDRESS: prints why this server is quarantined; fails if it is not.
 quarantined() {
   shop | jq -re --arg address "$1" '.status.servers[] | select(.address == $address) | .problems // [] |
     map(select(startswith("quarantined"))) | first // empty'
@@ -90,14 +89,14 @@ writers_path="/api/v1/namespaces/$demo/pods/writers:8080/proxy"
 export writers_path
 # What the writers saw until now, without the single rows.
 history() { kubectl get --raw "$writers_path/history"; }
-# tell PATH TEXT: posts TEXT to the writers and prints their answer.
+# tell PATH TEXT: posts TEXT to the writers and prints their response.
 tell() { kubectl create --raw "$writers_path/$1" --filename - <<<"$2"; }
 
 # noticed POD: the writers have left this pod's server for another.
 noticed() { history | jq -e --arg pod "$1." '.gaps | last | .from // "" | startswith($pod)' >/dev/null; }
 
-# keep NAME WHAT POD RECORD ADDRESS: everything about this change of the primary, from POD to ADDRESS, in NAME.json; and
-# says what it came to.
+# keep NAME WHAT POD RECORD ADDRESS: saves the measurements of this change of the primary, from POD to ADDRESS, in
+# NAME.json, and prints a summary.
 keep() {
   mkdir -p "$results"
   jq -n --arg what "$2" --arg pod "$3" --arg new "$(pod_of "$5")" \

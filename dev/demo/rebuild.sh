@@ -1,7 +1,6 @@
 #!/bin/bash
-# What a person does with a quarantined server: tell Baton to leave it alone, make it a copy of the
-# primary, and hand it back. What it wrote down on its own is thrown away here; it was acknowledged
-# to nobody. Elsewhere it would be saved first.
+# Rebuilds a quarantined server manually: puts it under maintenance, clones the primary, and ends the maintenance. This
+# discards its errant transactions, which were never confirmed to a client. In production, export them first.
 #
 # usage: dev/demo/rebuild.sh POD
 set -euo pipefail

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Removes the demo from a cluster that goes on. The custom resource definitions go too if they
-# came with the demo and nobody else uses them.
+# Removes the demo from a cluster that keeps running. Also removes the CRDs if the demo installed them and no other
+# MysqlCluster exists.
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# The clusters first: while Baton is there nothing of theirs stays behind.
+# Delete the MysqlClusters first, so that Baton can still clean up their objects.
 kube delete mysqlclusters --all --ignore-not-found >&2 || true
 helm uninstall "$release" --namespace "$demo" --ignore-not-found >&2
 delete namespace "$demo"
@@ -13,7 +13,7 @@ ours="$(kubectl get crds --output json | jq -r --arg release "$release" '.items[
   select(.spec.group == "mysql.baton.dev" and .metadata.annotations["meta.helm.sh/release-name"] == $release) | .metadata.name')"
 [ -n "$ours" ] || exit 0
 if [ -n "$(kubectl get mysqlclusters --all-namespaces --output name)" ]; then
-  say "- the custom resource definitions stay: somebody else has a MysqlCluster"
+  say "- keeping the CRDs, because another MysqlCluster exists"
 else
   # shellcheck disable=SC2086  # one name a word
   kubectl delete crd $ours >&2

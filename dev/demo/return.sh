@@ -1,6 +1,6 @@
 #!/bin/bash
-# Waits until the server that was hit is back and fenced, and says what became of it: a replica, or
-# quarantined because it wrote down what nobody was told is committed. Such a one is rebuilt.
+# Waits until the failed server has returned and is fenced, and prints whether it became a replica or was quarantined for
+# errant transactions. Rebuilds a quarantined server.
 #
 # usage: dev/demo/return.sh KILL|STOP
 set -euo pipefail
@@ -14,7 +14,7 @@ hint="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo 
 
 settled() { healthy || quarantined "$address" >/dev/null; }
 
-# fenced: it may be written to by nobody, whoever asks.
+# fenced: super_read_only is ON, so no account can write.
 fenced() { [ "$(kube exec "$pod" -- mysql -NBe 'SELECT @@super_read_only' 2>/dev/null)" = 1 ]; }
 
 sql() { kube exec "$pod" -- mysql -NBe "$1" 2>/dev/null; }

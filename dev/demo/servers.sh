@@ -1,6 +1,6 @@
 #!/bin/bash
-# Starts a primary and three replicas and waits until they take connections. Those of an earlier
-# run are used again if they are well, else replaced.
+# Starts a primary and three replicas and waits until they accept connections. Reuses the servers of an earlier run if
+# they are healthy, and replaces them otherwise.
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"

@@ -1,6 +1,5 @@
 #!/bin/bash
-# Does harm to the primary's server, waits until Baton has made another one, and keeps what the
-# writers and the record say about it.
+# Kills or freezes the primary, waits for the failover, and saves the writers' measurements and the failover's timings.
 #
 # usage: dev/demo/strike.sh KILL|STOP     KILL: the process is gone; STOP: it hangs
 set -euo pipefail
@@ -10,7 +9,7 @@ set -euo pipefail
 signal="${1:?usage: dev/demo/strike.sh KILL|STOP}"
 hint="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo get mysqlfailovers -o yaml"
 
-# finished EPOCH: the failover that begins this reign has ended, well or not.
+# finished EPOCH: the failover that starts this epoch has finished, successfully or not.
 finished() {
   shop | jq -e --argjson epoch "$1" '.status.epoch >= $epoch and
     (.status.lastFailover.phase | IN("Succeeded", "Failed", "Refused"))' >/dev/null

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Has the healthy primary hand over, as before maintenance, and waits until it is a replica.
+# Runs a switchover, as before maintenance, and waits until the old primary is a replica.
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -23,5 +23,5 @@ await "the switchover" "$hint" over "$asked"
 await "the writers to reach the new primary" "dev/kubectl -n $demo get endpointslices" noticed "$pod"
 keep SWITCH "switchover from $pod" "$pod" "$(status "$asked" record)" "$(status "$asked" to)"
 await "$pod to become a replica" "$hint" healthy
-jq '.became = "a replica"' "$results/SWITCH.json" >"$results/SWITCH.new"
+jq '.became = "made a replica"' "$results/SWITCH.json" >"$results/SWITCH.new"
 mv "$results/SWITCH.new" "$results/SWITCH.json"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts the writers in a pod of their own and waits until rows are acknowledged.
+# Starts the writers in their own pod and waits until writes are confirmed.
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"

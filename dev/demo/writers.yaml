@@ -1,5 +1,5 @@
-# Eight clients that write through the Service all the time and remember what they were told.
-# One pod for one run: what it remembers goes with it.
+# Eight clients that write continuously through the Service and record the outcome of each write. The history is kept in
+# memory, so each run needs a new pod.
 apiVersion: v1
 kind: Pod
 metadata: {name: writers, labels: {app: writers}}

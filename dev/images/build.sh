@@ -77,7 +77,7 @@ context() {
   cp -r "$1/." "$2/"
   case $1 in
     pause) cp /usr/bin/catatonit "$2/" ;;
-    # Hard links: the root file system is large and nobody writes to it.
+    # Hard links: the root file system is large and is never modified.
     mysql) cp -al "$(./mysql-rootfs.sh)" "$2/rootfs" ;;
     baton) fill_root "$2/root" "$(program baton)" baton ;;
     writers) fill_root "$2/root" "$(program writers)" baton-writers ;;

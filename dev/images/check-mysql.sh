@@ -1,7 +1,6 @@
 #!/bin/bash
-# Shows on the running local cluster that the mysql image keeps its promises: replicas
-# follow, accounts work, nobody has transactions of its own, the first primary is
-# writable and semi-synchronous, and a server that crashed comes back fenced.
+# Tests the mysql image on the running local cluster: replication and accounts work, no server has errant transactions,
+# the first primary is writable with semi-sync, and a crashed server restarts read-only.
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/../kubernetes/cluster.sh"
@@ -42,15 +41,15 @@ kubectl apply -f "$BATON_ROOT/dev/images/check-mysql.yaml" >/dev/null
 kubectl rollout status statefulset db --timeout=120s >/dev/null
 flags='SELECT @@super_read_only, @@rpl_semi_sync_source_enabled, @@rpl_semi_sync_replica_enabled'
 is "first primary is writable, semi-sync source" $'0\t1\t1' "$(sql 0 "$flags")"
-is "replica is fenced, semi-sync acker" $'1\t0\t1' "$(sql 1 "$flags")"
-is "nobody has transactions of its own" "" "$(sql 0 'SELECT @@gtid_executed')$(sql 1 'SELECT @@gtid_executed')$(sql 2 'SELECT @@gtid_executed')"
+is "replica is read-only, semi-sync replica" $'1\t0\t1' "$(sql 1 "$flags")"
+is "no server has transactions" "" "$(sql 0 'SELECT @@gtid_executed')$(sql 1 'SELECT @@gtid_executed')$(sql 2 'SELECT @@gtid_executed')"
 password="$(kubectl get secret accounts -o jsonpath='{.data.OPERATOR_PASSWORD}' | base64 -d)"
 is "operator account" operator "$(as operator "$password" 'SELECT SUBSTRING_INDEX(CURRENT_USER(), "@", 1)')"
 as app app-password 'CREATE TABLE app.t (a INT PRIMARY KEY); INSERT INTO app.t VALUES (7)'
-is "replica 2 follows" 7 "$(value 2 'SELECT a FROM app.t' 7)"
-if as app app-password 'SET GLOBAL super_read_only = OFF' 2>/dev/null; then die "app may change the fence"; fi
-say "  ok: app account has no power over the server"
+is "replica 2 replicates" 7 "$(value 2 'SELECT a FROM app.t' 7)"
+if as app app-password 'SET GLOBAL super_read_only = OFF' 2>/dev/null; then die "the app account can change super_read_only"; fi
+say "  ok: the app account cannot change super_read_only"
 "$kube/signal.sh" KILL check-mysql/db-0
 is "after a crash the primary is fenced" $'1\t0\t1' "$(value 0 "$flags" $'1\t0\t1')"
-is "and has its data" 7 "$(sql 0 'SELECT a FROM app.t')"
+is "after a crash the primary has its data" 7 "$(sql 0 'SELECT a FROM app.t')"
 say "- check of the mysql image passed"

@@ -1,5 +1,5 @@
-# Three servers as the mysql image makes them: what check-mysql.sh looks at, and an example
-# of how the image is used. The passwords are those of a cluster that is thrown away.
+# Three servers from the mysql image, for check-mysql.sh and as a usage example. The passwords are only for a disposable
+# cluster.
 apiVersion: v1
 kind: Namespace
 metadata: {name: check-mysql}

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Freezes and revives the API server of this checkout's local cluster: what clients
-# see then is the worst kind of failure, a server that accepts and never answers.
+# Freezes or resumes the API server of this checkout's local cluster. A frozen server accepts connections but never
+# responds, which is the worst failure for its clients.
 #
 # usage: dev/kubernetes/apiserver.sh pause|resume
 set -euo pipefail

@@ -6,7 +6,7 @@
 # and process ids. The network namespace has a name (in /run/netns) so that
 # anybody can enter it. The other two belong to one process, the holder, which is
 # process 1 inside: when it dies the kernel ends everything in there and drops its
-# mounts, so nothing can be left over and nobody else's process can be hit.
+# mounts, so nothing can be left over and no unrelated process can be killed.
 # shellcheck source=dev/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 # shellcheck source=dev/wait.sh

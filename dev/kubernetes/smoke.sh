@@ -12,7 +12,7 @@ completed() { [ "$(kubectl -n smoke get job client --output 'jsonpath={.status.s
 
 # expect WHAT LINE: LINE must be in the log of the client.
 expect() {
-  grep -Fq "$2" <<<"$client_log" || die "$1 failed: no '$2' in what the client says: $client_log"
+  grep -Fq "$2" <<<"$client_log" || die "$1 failed: no '$2' in the client log: $client_log"
   say "  ok: $1"
 }
 
@@ -38,7 +38,7 @@ client_log="$(kubectl -n smoke logs job/client)"
 expect "Service address and DNS" "service: served"
 expect "DNS search path" "short name: served"
 expect "API from inside a pod" "api: HTTP/1.0 200 OK"
-[ "$(kubectl -n smoke logs web)" = listening ] || die "logs of the web pod are not what it wrote"
+[ "$(kubectl -n smoke logs web)" = listening ] || die "the log of the web pod has unexpected content"
 say "  ok: logs"
 [ "$(kubectl -n smoke exec web -- cat /tmp/index.html)" = served ] || die "exec failed"
 say "  ok: exec"

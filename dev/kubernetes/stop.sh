@@ -1,6 +1,5 @@
 #!/bin/bash
-# Removes the cluster that start.sh made. A cluster named by CONTEXT is somebody's
-# own and is left as it is.
+# Removes the cluster that start.sh created. A cluster named by CONTEXT belongs to the user and is kept.
 set -euo pipefail
 # shellcheck source=dev/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Says which cluster the demo, dev/kubectl and dev/helm use:
 #   context   the one that CONTEXT=NAME names. The ambient current context is never
-#             used: nobody wants a demo in production by accident.
+#             used, so that the demo cannot run in production by accident.
 #   kind      a kind cluster of this checkout, where kind and a Docker engine are.
 #   local     otherwise: the local Kubernetes that dev/kubernetes/up.sh starts.
 # CLUSTER=local or CLUSTER=kind overrides the choice between the last two.
@@ -16,7 +16,7 @@ kind_works() {
 
 case "${CLUSTER:-}" in
   '' | local | kind) ;;
-  *) die "CLUSTER is '$CLUSTER', may be local or kind" ;;
+  *) die "CLUSTER is '$CLUSTER', expected local or kind" ;;
 esac
 if [ -n "${CONTEXT:-}" ]; then
   echo context

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds what tells whether packages, dashboards and monitors are right into the cache, and prints its folder: krew, and `check`,
+# Builds the validators for packages, dashboards and monitors into the cache, and prints their folder: krew, and `check`,
 # which has the rules of the Operator Lifecycle Manager, of Grafana and of the Prometheus Operator. Pinned by go.sum.
 #
 # usage: dev/packages/build.sh
@@ -14,5 +14,5 @@ build() {
   (cd check && CGO_ENABLED=0 go build "${flags[@]}" -o "$1/" .)
 }
 
-command -v go >/dev/null || die "go is missing: 1.21 or newer will do, it fetches the version that go.mod names"
+command -v go >/dev/null || die "go is missing; install Go 1.21 or newer, which fetches the version in go.mod"
 artifact packages "$(hash_of krew check)" "building krew and what checks packages (first time about 2 min on 2 cores)" build

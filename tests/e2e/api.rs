@@ -119,7 +119,7 @@ impl Api {
     /// Sends a request through the Service. Retries, because the Service may briefly point to a terminated operator.
     async fn ask(&self, user: &[&str], path: &str) -> (u16, String) {
         let url = url(path);
-        until("an answer of the Service", PATIENCE, || self.curl(&self.address, user, &url)).await
+        until("a response through the Service", PATIENCE, || self.curl(&self.address, user, &url)).await
     }
 
     /// Checks that the Service's endpoints are one leader and one standby, and that both report the same cluster.
@@ -138,14 +138,14 @@ impl Api {
     /// Checks the behavior common to all authentication methods: `reader` can read but not change anything, and changes
     /// by `power` are recorded with `name` as their author.
     async fn serves(&self, reader: &[&str], power: &[&str], name: &str) {
-        until("two operators that tell the same", PATIENCE, || self.is_told_by_both(reader)).await;
+        until("both operators to report the same cluster", PATIENCE, || self.is_told_by_both(reader)).await;
         let (code, page) = self.ask(reader, "web/").await;
         assert!(code == 200 && page.contains(&format!("\"clusters/{NAMESPACE}/shop\"")), "{code} {page}");
 
         let replica = &self.replica;
         // The downtime lasts only a minute, so that a failure between these calls does not block the next test for
         // long.
-        for (call, more) in [("begin-downtime", "/somebody/a-test/1m"), ("end-downtime", "")] {
+        for (call, more) in [("begin-downtime", "/tester/a-test/1m"), ("end-downtime", "")] {
             let path = format!("api/{call}/{}{more}", replica.replace(':', "/"));
             let (code, told) = self.ask(reader, &path).await;
             assert!(code == 403 && told.contains("has read-only access"), "{call}: {code} {told}");
@@ -179,8 +179,8 @@ impl Api {
         for number in 1..=ATTEMPTS {
             assert_eq!(code(&["--user", "bob:guess"]).await, 401, "attempt {number}");
         }
-        assert_eq!(code(&["--user", "bob:bob-password"]).await, 429, "the right one has to wait, too");
-        assert_eq!(code(reader).await, 200, "nobody else has to");
+        assert_eq!(code(&["--user", "bob:bob-password"]).await, 429, "the correct password is throttled too");
+        assert_eq!(code(reader).await, 200, "other users are not throttled");
     }
 }
 
@@ -207,14 +207,17 @@ async fn api_and_web_page_authenticate_users_through_the_service() {
     let (authority, password) = (api.folder.path().join("ca.crt"), BASE64.encode(reader[1].as_bytes()));
     let authority = fs::read_to_string(authority).unwrap();
     let told = kubectl(&["exec", "db-0", "--", "sh", "-c", FROM_A_POD, "sh", &authority, HOST, &password]).await;
-    assert!(told.contains(" 200 OK") && told.contains(&api.primary), "a pod that checks the certificate: {told}");
+    assert!(
+        told.contains(" 200 OK") && told.contains(&api.primary),
+        "the request from a pod that verifies the certificate failed: {told}"
+    );
 
     install(&chart(), &["api.authentication=Token", TLS]).await;
     let (view, edit) = (bearer("view").await, kubectl(&["create", "token", "edit"]).await);
     // A client that cannot send a bearer token passes the token as the password, with any user name.
     let edit = format!("any:{}", edit.trim());
     api.serves(&["--header", &view], &["--user", &edit], &format!("system:serviceaccount:{NAMESPACE}:edit")).await;
-    for (token, wanted) in [("Authorization: Bearer nobody's".to_owned(), 401), (bearer("default").await, 403)] {
+    for (token, wanted) in [("Authorization: Bearer invalid".to_owned(), 401), (bearer("default").await, 403)] {
         let answer = api.ask(&["--header", &token], "api/clusters").await;
         assert_eq!(answer.0, wanted, "{answer:?}");
     }

@@ -69,7 +69,7 @@ async fn ready() -> Result<Value, String> {
     let (cluster, led_to) = (get(&["mysqlcluster", CLUSTER]).await, endpoints(SERVICE).await);
     let status = cluster["status"].clone();
     let led = led_to.iter().map(|ip| format!("{ip}:3306")).eq(status["primary"].as_str());
-    let instead = format!("clients are led to {led_to:?}, {status}");
+    let instead = format!("the Service points to {led_to:?}, status {status}");
     if led && holds(&cluster, "FailoverReady") { Ok(status) } else { Err(instead) }
 }
 
@@ -104,18 +104,18 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     let uid = pod["metadata"]["uid"].as_str().unwrap();
     let name = format!("{CLUSTER}-deletion-{}", uid.split('-').next().unwrap());
     let status = until("the switchover", Duration::from_secs(30), || handed_over(&name)).await;
-    assert_eq!(read_only(OLD).await, "1", "it serves still, and refuses writes: {status}");
+    assert_eq!(read_only(OLD).await, "1", "the old primary must be running and read-only: {status}");
 
-    until("the end of the pod", PATIENCE, ended).await;
-    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "clients go on without it");
+    until("the evicted pod to terminate", PATIENCE, ended).await;
+    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "writes must continue without the evicted pod");
     let after = get(&["mysqlcluster", CLUSTER]).await["status"].clone();
     let reign = |status: &Value| status["epoch"].as_u64().unwrap_or_default();
-    assert_eq!(reign(&after), reign(&before) + 1, "the switchover, and no failover after it: {after}");
+    assert_eq!(reign(&after), reign(&before) + 1, "expected one switchover and no failover: {after}");
     let history = writers.stop().await;
     let new: ServerAddr = status["to"].as_str().unwrap().parse().unwrap();
     whole(&history, &config, &new).await;
     let pause_ms = history.longest_pause_ms(evicted_us).unwrap();
-    println!("evicted: nobody could write for {pause_ms:.0} ms, Baton tells {}", status["writeBlockMs"]);
-    assert!(pause_ms < PAUSE_MS, "nobody could write for {pause_ms:.0} ms: {status}");
+    println!("evicted: writes paused for {pause_ms:.0} ms, writeBlockMs is {}", status["writeBlockMs"]);
+    assert!(pause_ms < PAUSE_MS, "writes paused for {pause_ms:.0} ms: {status}");
     remove().await;
 }

@@ -25,14 +25,14 @@ pub async fn writers(service: &str) -> (Writers, Config) {
     let address = ServerAddr::new(service["spec"]["clusterIP"].as_str().unwrap(), 3306).unwrap();
     let config = Config { password: "app-password".to_owned(), ..Config::new(vec![address]) };
     let writers = Writers::start(config.clone()).await.unwrap();
-    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "200 rows through the Service");
+    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "failed to write 200 rows through the Service");
     (writers, config)
 }
 
 /// Asserts that the primary changed exactly once and that the new primary has every confirmed write.
 pub async fn whole(history: &History, config: &Config, new: &ServerAddr) {
     let changes = history.gaps();
-    assert_eq!(changes.len(), 1, "one change of the acknowledging server: {changes:?}");
+    assert_eq!(changes.len(), 1, "the server that confirms writes must change exactly once: {changes:?}");
     let verdict = check(config, new, history).await.unwrap();
     let Verdict { acknowledged, lost, unexpected, .. } = &verdict;
     assert!(*acknowledged > 200 && lost.is_empty() && unexpected.is_empty(), "{verdict:?}");
@@ -96,7 +96,7 @@ pub async fn kill_primary(node: &Node) {
     kubectl(&["exec", &pod, "--", "sh", "-c", "kill -KILL $(pidof mysqld)"]).await;
     let host = format!("{pod}.db:3306");
     let written = writers.written_elsewhere(&host, struck_us, WRITABLE_DEADLINE).await;
-    assert!(written.is_some(), "rows are acknowledged by another server: {}", cluster().await["status"]);
+    assert!(written.is_some(), "no other server confirmed a write: {}", cluster().await["status"]);
 
     let epoch = before["epoch"].as_u64().unwrap_or_default() + 1;
     let record = until("the failover", COMPLETE_DEADLINE, || finished(epoch)).await;
@@ -117,7 +117,7 @@ pub async fn kill_primary(node: &Node) {
                 let verdict = check(&config, &old, &history).await.map_err(|error| error.to_string())?;
                 if verdict.lost.is_empty() { Ok(()) } else { Err(format!("{} rows are missing", verdict.lost.len())) }
             };
-            until("every row on the old primary too", COMPLETE_DEADLINE, complete).await;
+            until("the old primary to have every confirmed row", COMPLETE_DEADLINE, complete).await;
         }
         // The old primary has errant transactions that were never confirmed to a client.
         Fate::Quarantined => {
@@ -130,6 +130,6 @@ pub async fn kill_primary(node: &Node) {
     node.healthy().await;
     for operator in operators().await {
         let log = kubectl(&["logs", &operator]).await;
-        assert!(!log.contains("forbidden"), "the chart's rights are enough for {operator}: {log}");
+        assert!(!log.contains("forbidden"), "the chart grants {operator} too few permissions: {log}");
     }
 }

@@ -32,7 +32,7 @@ async fn give_hook(node: &Node, on: &str, policy: &str, job: Value) {
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
     };
     // The chart's admission policy rejects hooks while Jobs are disabled, and for a moment after they are enabled.
-    until("a hook that may be written", PATIENCE, written).await;
+    until("the admission policy to accept the hook", PATIENCE, written).await;
     node.healthy().await;
 }
 
@@ -47,7 +47,7 @@ async fn switch_over() -> Value {
         let ended = ["Succeeded", "Refused", "RolledBack", "Failed"].iter().any(|end| status["phase"] == *end);
         if ended { Ok(status) } else { Err(status.to_string()) }
     };
-    until("the end of the switchover", OVER, over).await
+    until("the switchover to finish", OVER, over).await
 }
 
 /// Returns the record's first hook run if the status field at the JSON pointer `place` equals `end`.
@@ -73,24 +73,24 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
     // Wait for the rollout, because a leader from before the upgrade cannot create Jobs.
-    until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
+    until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let missing = json!({ "image": IMAGE });
     give_hook(&node, "PostPrimaryFailover", "Ignore", missing.clone()).await;
     let status = switch_over().await;
     assert_eq!(status["phase"], "Succeeded", "{status}");
     let record = status["record"].as_str().unwrap();
-    let told = until("the end of the record", PATIENCE, || ran(record, "/phase", "Succeeded")).await;
-    assert_ne!(told["outcome"], "Failed", "the rest waited for the end of the hook: {told}");
-    let told = until("the end of the hook", PATIENCE, || ran(record, "/hooks/0/outcome", "Failed")).await;
-    assert!(names_the_image(&told), "the record does not say what was wrong with the image: {told}");
+    let told = until("the MysqlFailover to succeed", PATIENCE, || ran(record, "/phase", "Succeeded")).await;
+    assert_ne!(told["outcome"], "Failed", "the MysqlFailover must not wait for the hook: {told}");
+    let told = until("the hook to finish", PATIENCE, || ran(record, "/hooks/0/outcome", "Failed")).await;
+    assert!(names_the_image(&told), "the hook's message does not name the image: {told}");
 
     give_hook(&node, "PreSwitchover", "Abort", missing).await;
     let status = switch_over().await;
     assert_eq!(status["phase"], "Refused", "{status}");
-    assert!(names_the_image(&status), "it does not say what was wrong with the image: {status}");
+    assert!(names_the_image(&status), "the MysqlSwitchover's message does not name the image: {status}");
 
-    until("the end of all pods of hooks", PATIENCE, at_rest).await;
+    until("all hook pods to stop", PATIENCE, at_rest).await;
     forget_hooks(&node).await;
 }
 
@@ -98,13 +98,13 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
 async fn hook_output_is_stored_in_the_record() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
-    until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
+    until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let job = json!({ "image": "localhost/baton:dev", "args": ["--version"] });
     give_hook(&node, "PostPrimaryFailover", "Ignore", job).await;
     let status = switch_over().await;
     let record = status["record"].as_str().unwrap();
-    let told = until("the end of the hook", PATIENCE, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
+    let told = until("the hook to finish", PATIENCE, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
     let printed = told["message"].as_str().unwrap_or_default();
     assert!(printed.starts_with("baton ") && printed.contains(env!("CARGO_PKG_VERSION")), "{told}");
     forget_hooks(&node).await;

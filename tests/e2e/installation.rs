@@ -18,7 +18,7 @@ fn earlier_chart(folder: &Path) -> String {
     baton::testing::process::run("cp", &["-r", &chart(), &earlier.to_string_lossy()]).unwrap();
     let file = earlier.join(format!("templates/crds/{CRD}.yaml"));
     let text = std::fs::read_to_string(&file).unwrap();
-    assert!(text.contains("- myc\n"), "the definition has the short name");
+    assert!(text.contains("- myc\n"), "the CRD lacks the short name myc");
     std::fs::write(&file, text.replacen("- myc\n", "- oldmyc\n", 1)).unwrap();
     earlier.to_string_lossy().into_owned()
 }
@@ -55,8 +55,8 @@ async fn upgrade_updates_crds_and_settings_without_a_failover() {
     assert_eq!(identity().await, before);
     for pod in operators().await {
         let log = kubectl(&["logs", &pod]).await;
-        assert!(!log.contains("forbidden"), "Roles are enough for {pod}: {log}");
-        assert!(!log.trim_start().starts_with('{'), "text as wished: {log}");
+        assert!(!log.contains("forbidden"), "the Roles grant {pod} too few permissions: {log}");
+        assert!(!log.trim_start().starts_with('{'), "expected logs in text format: {log}");
     }
     install(&chart(), &["namespaces=null", "lease.tier=Fast", "log.format=json"]).await;
     node.healthy().await;
@@ -67,7 +67,7 @@ fn plain_manifests() -> String {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/manifests/baton.yaml");
     let text = std::fs::read_to_string(file).unwrap();
     let image = format!("localhost/baton:{}", env!("CARGO_PKG_VERSION"));
-    assert!(text.contains(&image), "{image} is in {file}");
+    assert!(text.contains(&image), "{image} is not in {file}");
     text.replace(&image, "localhost/baton:dev")
 }
 
@@ -77,10 +77,10 @@ async fn uninstall_keeps_user_objects_and_plain_manifests_take_over() {
     let before = identity().await;
     run("helm", &["uninstall", RELEASE, "--namespace", NAMESPACE, "--wait", "--timeout", "120s"], "").await;
     assert!(get(&["deployments"]).await["items"].as_array().unwrap().is_empty());
-    assert_eq!(identity().await, before, "the cluster stays, with its definition");
+    assert_eq!(identity().await, before, "uninstalling must keep the MysqlCluster and its CRD");
     let slice = get(&["endpointslice", "shop-primary-baton"]).await;
     let endpoint = format!("{}:3306", slice["endpoints"][0]["addresses"][0].as_str().unwrap());
-    assert_eq!(endpoint, before[1], "clients are led to the primary still");
+    assert_eq!(endpoint, before[1], "the Service must still point to the primary");
 
     run("kubectl", &["apply", "--server-side", "-f", "-"], &plain_manifests()).await;
     run("kubectl", &["--namespace", "baton", "rollout", "status", "deployment/baton", "--timeout=120s"], "").await;

@@ -66,7 +66,7 @@ impl Node {
             acknowledge_all().await;
             let (cluster, led_to) = (cluster().await, endpoints(SERVICE).await);
             let led = led_to.iter().map(|ip| format!("{ip}:3306")).eq(cluster["status"]["primary"].as_str());
-            let instead = || format!("clients are led to {led_to:?}, status {}", cluster["status"]);
+            let instead = || format!("the Service points to {led_to:?}, status {}", cluster["status"]);
             (led && is_healthy(&cluster)).then_some(()).ok_or_else(instead)
         };
         until("a healthy cluster of four servers", HEALTHY_DEADLINE, fine).await;
@@ -156,7 +156,7 @@ pub async fn attempt(program: &str, words: &[&str], input: &str) -> Output {
         drop(stdin);
         child.wait_with_output().await.unwrap()
     };
-    let late = || panic!("{program} {}: no end within {} s", words.join(" "), COMMAND_DEADLINE.as_secs());
+    let late = || panic!("{program} {}: timed out after {} s", words.join(" "), COMMAND_DEADLINE.as_secs());
     timeout(COMMAND_DEADLINE, work).await.unwrap_or_else(|_| late())
 }
 
@@ -167,7 +167,7 @@ pub async fn until<T, F: Future<Output = Result<T, String>>>(what: &str, bound: 
         match ask().await {
             Ok(value) => return value,
             Err(_) if started.elapsed() < bound => sleep(Duration::from_millis(200)).await,
-            Err(instead) => panic!("{what}: not within {} s, instead: {instead}", bound.as_secs()),
+            Err(instead) => panic!("timed out after {} s waiting for {what}; last state: {instead}", bound.as_secs()),
         }
     }
 }

@@ -42,8 +42,8 @@ impl Holders {
     }
 
     async fn next(&mut self) -> String {
-        let line = timeout(LEADER_DEADLINE, self.lines.next_line()).await.expect("the Lease is written");
-        let line = line.unwrap().expect("the watch goes on");
+        let line = timeout(LEADER_DEADLINE, self.lines.next_line()).await.expect("the Lease is updated in time");
+        let line = line.unwrap().expect("the watch stays open");
         line.rsplit_once('_').map_or(line.clone(), |(pod, _)| pod.to_owned())
     }
 }
@@ -59,7 +59,7 @@ pub async fn two_operators() -> Result<(Vec<String>, String), String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_replicas_leads_and_both_are_ready() {
     let _node = Node::take().await;
-    let (pods, leader) = until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
+    let (pods, leader) = until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
     for pod in &pods {
         let path = format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:8080/proxy");
         for probe in ["healthz", "readyz"] {
@@ -75,7 +75,7 @@ async fn one_of_two_replicas_leads_and_both_are_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn terminated_leader_releases_the_lease() {
     let node = Node::take().await;
-    let (_, old) = until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
+    let (_, old) = until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
     let before = cluster().await["status"].clone();
     let mut holders = Holders::watch();
     assert_eq!(holders.next().await, old);
@@ -85,7 +85,7 @@ async fn terminated_leader_releases_the_lease() {
         seen.push(holders.next().await);
     }
     let [.., released, new] = seen.as_slice() else { panic!("{seen:?}") };
-    assert_eq!(released, "", "the old leader gave the Lease up, it did not let it run out: {seen:?}");
+    assert_eq!(released, "", "the old leader must release the Lease instead of letting it expire: {seen:?}");
 
     // Check that the new leader works: it must observe a spec change.
     let generation = || async {
@@ -94,7 +94,7 @@ async fn terminated_leader_releases_the_lease() {
         if wanted == seen { Ok(()) } else { Err(format!("{seen} of {wanted}")) }
     };
     keep_records(7).await;
-    until("the new leader's answer", LEADER_DEADLINE, generation).await;
+    until("the new leader to observe the spec change", LEADER_DEADLINE, generation).await;
     node.healthy().await;
     let after = cluster().await["status"].clone();
     assert_eq!((&after["primary"], &after["epoch"]), (&before["primary"], &before["epoch"]), "no failover");

@@ -21,58 +21,68 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F11",
             120,
-            "primary and most advanced acker die together: nobody is promoted until the acker is back",
+            "the primary and the most advanced semi-sync replica die: no promotion until that replica returns",
             together,
         ),
-        scenario("F12", 90, "an acker boots with relay_log_recovery=ON: told beforehand", forgetful),
+        scenario(
+            "F12",
+            90,
+            "a semi-sync replica restarts with relay_log_recovery=ON: an analysis warns about it",
+            forgetful,
+        ),
         scenario(
             "F12-killed",
             120,
-            "primary and most advanced acker die together, and that boots with relay_log_recovery=ON: nobody is promoted",
+            "like F11, but the replica restarts with relay_log_recovery=ON: no promotion",
             forgotten,
         ),
-        scenario("F13", 90, "one acker hangs, then all: commits wait, no failover, no asynchronous commit", hanging),
+        scenario(
+            "F13",
+            90,
+            "one semi-sync replica hangs, then all: commits wait, no failover, no asynchronous commit",
+            hanging,
+        ),
         scenario(
             "F14",
             90,
-            "somebody sets the semi-sync timeout to 1 s: told, and the failover declared possibly lossy",
+            "a user sets the semi-sync timeout to 1 s: Durable is not True, and the failover reports possible data loss",
             timeout,
         ),
         scenario(
             "F15",
             90,
-            "an acker that Baton does not know: nobody is promoted, since it may have acknowledged",
+            "a semi-sync replica is unknown to Baton: no promotion, because it may have sent ACKs",
             rogue,
         ),
         scenario(
             "F15-again",
             90,
-            "the ackers have just reconnected when the primary dies: nobody else is counted",
+            "the primary dies just after the semi-sync replicas reconnected: none is counted twice",
             again,
         ),
-        scenario("F16", 90, "semi-sync is switched off on one acker: the other alone is proof enough", switched_off),
+        scenario(
+            "F16",
+            90,
+            "semi-sync is disabled on one replica: the failover does not need that replica",
+            switched_off,
+        ),
         scenario(
             "F16-bare",
             120,
-            "an acker is started again without the semi-sync plugins: the other alone is proof enough",
+            "a replica restarts without the semi-sync plugins: the failover does not need that replica",
             bare,
         ),
         scenario(
             "F17",
             90,
-            "SIGTERM of a primary whose commits wait: MySQL acknowledges them; they stay quarantined",
+            "SIGTERM while commits wait for an ACK: MySQL confirms them, and the old primary is quarantined",
             terminated,
         ),
-        scenario(
-            "F17-fenced",
-            90,
-            "a failover is asked for before the SIGTERM: nothing is acknowledged that is lost",
-            fenced_first,
-        ),
+        scenario("F17-fenced", 90, "a failover is forced before the SIGTERM: no confirmed write is lost", fenced_first),
         scenario(
             "F17-offline",
             90,
-            "offline_mode before the SIGTERM, as in a preStop hook: nobody is told that waiting commits are done",
+            "offline_mode is set before the SIGTERM, as by a preStop hook: no waiting commit is confirmed",
             offline_first,
         ),
     ]
@@ -95,17 +105,17 @@ async fn together(name: String) -> anyhow::Result<Report> {
         let (ready, failover) = (stage.condition("Ready").await?.0, stage.condition("FailoverReady").await?.0);
         Ok(ready != "True" && failover != "True")
     };
-    let told_ms = stage.until("told why", PATIENCE, waits).await?;
+    let told_ms = stage.until("Ready and FailoverReady to report the failure", PATIENCE, waits).await?;
     stage.unpromoted(5).await?;
     let (_, reason, _) = stage.condition("FailoverReady").await?;
     stage.server_mut(1).restart().await?;
     let back = Instant::now();
     stage.failed_over(0, PATIENCE).await?;
     let took_ms = back.elapsed().as_millis();
-    ensure!(stage.primary().await? == 1, "the one that lacks rows was promoted");
+    ensure!(stage.primary().await? == 1, "the replica that lacks confirmed writes was promoted");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("{reason} after {told_ms} ms; promoted {took_ms} ms after the acker was back")))
+    Ok(report.noting(format!("{reason} after {told_ms} ms; promoted {took_ms} ms after the replica returned")))
 }
 
 async fn forgetful(name: String) -> anyhow::Result<Report> {
@@ -115,7 +125,7 @@ async fn forgetful(name: String) -> anyhow::Result<Report> {
     stage.server_mut(2).crash()?;
     stage.server_mut(2).restart().await?;
     let told = async |stage: &Stage| Ok(stage.shows("RelayLogRecoveryOnAcker").await?);
-    stage.until("told", PATIENCE, told).await?;
+    stage.until("the analysis RelayLogRecoveryOnAcker", PATIENCE, told).await?;
     stage.judge(Expect { failovers: NONE, ..Expect::default() }).await
 }
 
@@ -130,7 +140,7 @@ async fn forgotten(name: String) -> anyhow::Result<Report> {
     stage.sql(2, &["START REPLICA IO_THREAD"]).await?;
     open_by_hand(&stage, 0).await?;
     let report = stage.judge(Expect { failovers: NONE, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting("the primary came back after 8 s, and a person opened it"))
+    Ok(report.noting("the primary returned after 8 s and was made writable manually"))
 }
 
 /// Makes a restarted primary writable, as a DBA would. The server starts read-only, as recommended, and no failover has
@@ -150,12 +160,12 @@ async fn hanging(name: String) -> anyhow::Result<Report> {
     let before = stage.acknowledged();
     stage.quiet(5).await?;
     let after = stage.acknowledged();
-    ensure!(before == after, "{} rows acknowledged without an acker", after - before);
+    ensure!(before == after, "{} writes were confirmed without a semi-sync ACK", after - before);
     for index in [1, 2] {
         stage.server_mut(index).thaw()?;
     }
     let report = stage.judge(Expect { failovers: NONE, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting("5.5 s without any acker are the pause"))
+    Ok(report.noting("the pause includes 5.5 s without a semi-sync replica"))
 }
 
 async fn timeout(name: String) -> anyhow::Result<Report> {
@@ -163,17 +173,17 @@ async fn timeout(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { spec, ..Setup::default() }).await?;
     stage.sql(0, &["SET GLOBAL rpl_semi_sync_source_timeout = 1000"]).await?;
     let told = async |stage: &Stage| Ok(stage.condition("Durable").await?.0 != "True");
-    let told_ms = stage.until("told", PATIENCE, told).await?;
-    ensure!(told_ms <= 1500, "told after {told_ms} ms only");
+    let told_ms = stage.until("Durable to report the short timeout", PATIENCE, told).await?;
+    ensure!(told_ms <= 1500, "Durable took {told_ms} ms to report the short timeout");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
     let records = stage.records().await?;
     let lost = records.last().map(|record| record["lost"]["known"].to_string()).unwrap_or_default();
-    ensure!(lost != "\"None\"", "declared lossless although commits may not have waited");
+    ensure!(lost != "\"None\"", "the failover reports no data loss, although commits may not have waited for an ACK");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { lossy: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("told after {told_ms} ms; the record says lost {lost}")))
+    Ok(report.noting(format!("reported after {told_ms} ms; status.lost.known is {lost}")))
 }
 
 async fn rogue(name: String) -> anyhow::Result<Report> {
@@ -186,7 +196,7 @@ async fn rogue(name: String) -> anyhow::Result<Report> {
         let counted = stage.shows("PrimaryWithTooManySemiSyncReplicas").await?;
         Ok(counted && stage.condition("FailoverReady").await?.1 == "CannotFence")
     };
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("CannotFence and PrimaryWithTooManySemiSyncReplicas", PATIENCE, told).await?;
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.unpromoted(5).await?;
@@ -202,7 +212,7 @@ async fn again(name: String) -> anyhow::Result<Report> {
         stage.sql(index, &["STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"]).await?;
     }
     let replicating = async |stage: &Stage| Ok(stage.condition("Replicating").await?.0 == "True");
-    stage.until("replicating again", PATIENCE, replicating).await?;
+    stage.until("Replicating to be True", PATIENCE, replicating).await?;
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
@@ -232,7 +242,7 @@ async fn bare(name: String) -> anyhow::Result<Report> {
     stage.server_mut(2).crash()?;
     stage.server_mut(2).restart().await?;
     let plugins = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name LIKE 'rpl_semi_sync%'";
-    ensure!(stage.server(2).value(plugins).await? == "0", "it has the plugins");
+    ensure!(stage.server(2).value(plugins).await? == "0", "the semi-sync plugins are still loaded");
     stage.ready().await?;
     let (_, _, ready) = stage.condition("FailoverReady").await?;
     let (_, _, durable) = stage.condition("Durable").await?;
@@ -242,7 +252,10 @@ async fn bare(name: String) -> anyhow::Result<Report> {
     stage.failed_over(0, PATIENCE).await?;
     let record = stage.records().await?.pop().unwrap_or_default();
     let counted = record["ackers"].to_string();
-    ensure!(!counted.contains(stage.server(2).addr().host()), "it was counted: {counted}");
+    ensure!(
+        !counted.contains(stage.server(2).addr().host()),
+        "the replica without the plugins is listed as a semi-sync replica: {counted}"
+    );
     stage.heal()?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
@@ -278,10 +291,10 @@ async fn terminated(name: String) -> anyhow::Result<Report> {
     let stage = asked_to_stop(&name, &[]).await?;
     let old = stage.server(0).addr().clone();
     let kept = async |stage: &Stage| Ok(quarantined(&stage.status().await?, &old));
-    let has_more = stage.until("quarantined", Duration::from_secs(10), kept).await.is_ok();
+    let has_more = stage.until("the old primary to be quarantined", Duration::from_secs(10), kept).await.is_ok();
     let report = stage.judge(Expect { lossy: true, ..Expect::default() }).await?;
     ensure!(report.lost == 0 || has_more, "{} rows lost, and the server that has them is not quarantined", report.lost);
-    Ok(report.noting("docs/failure-modes.md, asked to stop"))
+    Ok(report.noting("a known limit of SIGTERM, see docs/failure-modes.md"))
 }
 
 async fn offline_first(name: String) -> anyhow::Result<Report> {

@@ -36,60 +36,60 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F34",
             150,
-            "no API server for a minute: writes go on, nothing is changed, all goes on afterwards",
+            "the API server is down for a minute: writes continue, and the operator resumes afterward",
             away,
         ),
         scenario(
             "F35",
             90,
-            "no API server, then the primary dies: nobody promotes until 5 s after it is back",
+            "the API server is down, then the primary dies: promotion only after it returns, within 5 s",
             away_and_dead,
         ),
-        scenario("F36", 90, "the API server goes away right after the intent was written", after_intent),
-        scenario("F37-conflict", 90, "two of three writes are answered 409", move |name| {
+        scenario("F36", 90, "the API server hangs just after the MysqlFailover is persisted", after_intent),
+        scenario("F37-conflict", 90, "two of three API writes fail with 409", move |name| {
             wrong(name, writes(Fault::Refuse(409)))
         }),
-        scenario("F37-throttled", 90, "one of three calls is answered 429", move |name| {
+        scenario("F37-throttled", 90, "one of three API requests fails with 429", move |name| {
             wrong(name, sometimes(Fault::Refuse(429)))
         }),
-        scenario("F37-error", 90, "one of three calls is answered 500", move |name| {
+        scenario("F37-error", 90, "one of three API requests fails with 500", move |name| {
             wrong(name, sometimes(Fault::Refuse(500)))
         }),
-        scenario("F37-done-but", 90, "two of three writes are done and answered 504", move |name| {
+        scenario("F37-done-but", 90, "two of three API writes take effect but return 504", move |name| {
             wrong(name, writes(Fault::DoneBut(504)))
         }),
-        scenario("F37-slow", 120, "every call takes 1 s more", move |name| {
+        scenario("F37-slow", 120, "every API request is delayed by 1 s", move |name| {
             wrong(name, |_, _| Some(Trouble::Fault(Fault::Delay(1000))))
         }),
         scenario(
             "F37-slower",
             120,
-            "every call takes 5 s more once a failover is begun: nobody is promoted until that is over, then it is completed once",
+            "API requests are delayed by 5 s once a failover starts: one promotion, after the delays end",
             slower,
         ),
-        scenario("F37-replayed", 90, "watches tell every event twice, and old ones again", move |name| {
+        scenario("F37-replayed", 90, "watches deliver every event twice, and replay old ones", move |name| {
             wrong(name, watches(Trouble::Replayed))
         }),
         scenario("F37-lossy", 90, "watches lose every second event", move |name| wrong(name, watches(Trouble::Lossy))),
-        scenario("F37-gone", 90, "watches are answered 410 Gone", move |name| {
+        scenario("F37-gone", 90, "watches fail with 410 Gone", move |name| {
             wrong(name, watches(Trouble::Fault(Fault::Refuse(410))))
         }),
         scenario(
             "F37-stale",
             90,
-            "lists are of before the failover, again and again, and watches tell nothing",
+            "lists keep returning the state before the failover, and watches deliver no events",
             |name| stale(name, false),
         ),
         scenario(
             "F37-stale-again",
             120,
-            "the same, and the leader dies in the middle: the next one, which cannot see the record, begins nothing anew",
+            "like F37-stale, and the leader dies midway: the next leader starts no second failover",
             |name| stale(name, true),
         ),
         scenario(
             "F37-stale-after",
             120,
-            "both operators start anew after a failover, the old primary is back, and lists are of before it: nothing is undone",
+            "both operators restart with stale lists after a failover, and the old primary returns: nothing is undone",
             stale_after,
         ),
     ]
@@ -123,11 +123,11 @@ async fn away(name: String) -> anyhow::Result<Report> {
         Ok(now.map(|now| now.metadata.resource_version)
             != lease.as_ref().map(|lease| lease.metadata.resource_version.clone()))
     };
-    stage.until("led again", PATIENCE, led).await?;
+    stage.until("an operator to renew the Lease", PATIENCE, led).await?;
     stage.ready().await?;
     let back_ms = back.elapsed().as_millis();
     let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(500.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("led and ready {back_ms} ms after its return")))
+    Ok(report.noting(format!("FailoverReady {back_ms} ms after the API server returned")))
 }
 
 async fn away_and_dead(name: String) -> anyhow::Result<Report> {
@@ -144,7 +144,7 @@ async fn away_and_dead(name: String) -> anyhow::Result<Report> {
     stage.bring_back(0).await?;
     let expect = Expect { pause_ms: Some(11_000.0), told_s: None, ..Expect::default() };
     let report = stage.judge(expect).await?;
-    Ok(report.noting(format!("6 s of the pause without the API server; done {took_ms} ms after its return")))
+    Ok(report.noting(format!("the pause includes 6 s without the API server; finished {took_ms} ms after it returned")))
 }
 
 /// Checks for `seconds` that no replica becomes writable. The operator must not promote a server while it cannot
@@ -153,7 +153,10 @@ async fn stay_closed(stage: &Stage, seconds: u64) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
         for index in [1, 2] {
-            ensure!(!is_writable(stage.server(index)).await?, "promoted without the API server");
+            ensure!(
+                !is_writable(stage.server(index)).await?,
+                "a replica became writable while the API server was unavailable"
+            );
         }
         sleep(Duration::from_millis(100)).await;
     }
@@ -181,7 +184,7 @@ async fn after_intent(name: String) -> anyhow::Result<Report> {
     }
     stage.strike("kill");
     stage.server_mut(0).crash()?;
-    stage.until("gone", PATIENCE, async |_| Ok(gone.load(Ordering::Relaxed))).await?;
+    stage.until("the MysqlFailover's first status write", PATIENCE, async |_| Ok(gone.load(Ordering::Relaxed))).await?;
     sleep(Duration::from_secs(6)).await;
     for pod in &stage.pods {
         pod.api.calm();
@@ -192,7 +195,7 @@ async fn after_intent(name: String) -> anyhow::Result<Report> {
     let took_ms = back.elapsed().as_millis();
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { told_s: None, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("away for 6 s; done {took_ms} ms after its return")))
+    Ok(report.noting(format!("the API server hung for 6 s; finished {took_ms} ms after it returned")))
 }
 
 /// Fails over while `troubles` injects faults into all requests except those for the Lease. `troubles` receives each
@@ -219,7 +222,7 @@ where
         });
         Ok(primary.is_some())
     };
-    stage.until("writable elsewhere", PATIENCE, moved).await?;
+    stage.until("another server to confirm a write", PATIENCE, moved).await?;
     sleep(Duration::from_secs(2)).await;
     for pod in &stage.pods {
         pod.api.calm();
@@ -246,7 +249,7 @@ async fn slower(name: String) -> anyhow::Result<Report> {
     }
     stage.strike("kill");
     stage.server_mut(0).crash()?;
-    stage.until("begun", PATIENCE, async |_| Ok(begun.load(Ordering::Relaxed))).await?;
+    stage.until("the failover to start", PATIENCE, async |_| Ok(begun.load(Ordering::Relaxed))).await?;
     // Close the open watches, which would otherwise still deliver changes without delay.
     stage.pods.iter().for_each(|pod| pod.api.cut_watches());
     stay_closed(&stage, 12).await?;
@@ -256,7 +259,7 @@ async fn slower(name: String) -> anyhow::Result<Report> {
     let took_ms = calm.elapsed().as_millis();
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { told_s: None, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("12 s of the pause with a slow API server; done {took_ms} ms after that")))
+    Ok(report.noting(format!("the pause includes 12 s with a slow API server; finished {took_ms} ms later")))
 }
 
 /// Makes each list request return the result that it first returned. With `blind`, watches also deliver no events.
@@ -289,7 +292,7 @@ async fn look_back(stage: &Stage, seconds: u64, most: usize) -> anyhow::Result<(
         stage.pods.iter().for_each(|pod| pod.api.cut_watches());
         sleep(Duration::from_millis(500)).await;
         let records = stage.records().await?;
-        ensure!(records.len() <= most, "begun twice: {records:?}; {}", stage.logs());
+        ensure!(records.len() <= most, "a second failover started: {records:?}; {}", stage.logs());
     }
     Ok(())
 }
@@ -303,7 +306,7 @@ fn see_clearly(stage: &Stage) {
 
 async fn stale(name: String, dies: bool) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
-    ensure!(stage.leader().await?.number == 0, "another operator leads");
+    ensure!(stage.leader().await?.number == 0, "operator 0 is not the leader");
     let read = freeze_lists(&stage, true).await;
     if dies {
         stage.pods[0].arm(&["KILL after:Save:Promoting".to_owned()])?;
@@ -312,7 +315,7 @@ async fn stale(name: String, dies: bool) -> anyhow::Result<Report> {
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     look_back(&stage, 10, 1).await?;
-    ensure!(dies == (stage.pods[0].starts() > 1), "the leader was to die, or not to");
+    ensure!(dies == (stage.pods[0].starts() > 1), "the leader must restart if and only if its failpoint is armed");
     let lists = read.load(Ordering::Relaxed) - before;
     ensure!(before > 1 && lists > 2, "{before} lists were read before the fault, {lists} after it");
     let done = stage.records().await?.last().is_some_and(|record| record["phase"] == "Succeeded");
@@ -320,8 +323,8 @@ async fn stale(name: String, dies: bool) -> anyhow::Result<Report> {
     stage.failed_over(0, PATIENCE).await?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { pause_ms: None, waits: dies, ..Expect::of_another_leader() }).await?;
-    let seen = if done { "done before anything new was to be seen" } else { "waited for something new to be seen" };
-    Ok(report.noting(format!("{lists} old lists; {seen}")))
+    let seen = if done { "finished while lists were stale" } else { "waited for current lists" };
+    Ok(report.noting(format!("{lists} stale lists; {seen}")))
 }
 
 async fn stale_after(name: String) -> anyhow::Result<Report> {
@@ -341,9 +344,9 @@ async fn stale_after(name: String) -> anyhow::Result<Report> {
     stage.bring_back(0).await?;
     look_back(&stage, 15, 1).await?;
     let lists = read.load(Ordering::Relaxed);
-    ensure!(lists > 4, "{lists} old lists were read");
+    ensure!(lists > 4, "only {lists} stale lists were read");
     stage.writes_go_on().await?;
     see_clearly(&stage);
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("{lists} old lists")))
+    Ok(report.noting(format!("{lists} stale lists")))
 }

@@ -16,21 +16,24 @@ const NONE: (usize, usize) = (0, 0);
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
-        scenario("F51", 90, "a replica that others follow dies: they are given another source", intermediate),
-        scenario("F51-co-primary", 90, "the primary dies, which replicated from one of its replicas", co_primary),
+        scenario("F51", 90, "an intermediate primary dies: its replicas get another source", intermediate),
+        scenario("F51-co-primary", 90, "a primary that also replicates from one of its replicas dies", co_primary),
         scenario(
             "F51-deeper",
             120,
-            "0 <- 1 <- 2 <- 3, 0 <- 4: server 2 dies: the one below it is given another source",
+            "0 <- 1 <- 2 <- 3, 0 <- 4: server 2 dies, and its replica gets another source",
             |name| deeper(name, 2),
         ),
-        scenario("F51-deeper-top", 120, "the same, server 1 dies: only the one right below it is moved", |name| {
-            deeper(name, 1)
-        }),
+        scenario(
+            "F51-deeper-top",
+            120,
+            "like F51-deeper, but server 1 dies: only its direct replica is relocated",
+            |name| deeper(name, 1),
+        ),
         scenario(
             "F51-deeper-primary",
             120,
-            "the same, the primary dies: one of its own replicas takes over, and the chain follows",
+            "like F51-deeper, but the primary dies: a direct replica is promoted, and the chain replicates",
             deep_primary,
         ),
     ]
@@ -55,7 +58,7 @@ async fn co_primary(name: String) -> anyhow::Result<Report> {
         let mut servers = status["servers"].as_array().into_iter().flatten();
         Ok(servers.any(|server| server["address"] == of.as_str() && server["role"] == "CoPrimary"))
     };
-    stage.until("seen as a co-primary", PATIENCE, known).await?;
+    stage.until("the status to show the co-primary", PATIENCE, known).await?;
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
@@ -89,11 +92,11 @@ async fn intermediate(name: String) -> anyhow::Result<Report> {
     stage.server_mut(1).crash()?;
     let killed = Instant::now();
     let moved = async |stage: &Stage| Ok(![None, Some(1)].contains(&source(stage, 3).await?));
-    stage.until("moved", PATIENCE, moved).await?;
+    stage.until("the replica to get a new source", PATIENCE, moved).await?;
     let moved_ms = killed.elapsed().as_millis();
     stage.server_mut(1).restart().await?;
     let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("moved after {moved_ms} ms")))
+    Ok(report.noting(format!("relocated after {moved_ms} ms")))
 }
 
 /// Builds the replication chains 0 <- 1 <- 2 <- 3 and 0 <- 4, where server 0 is the primary.
@@ -102,7 +105,7 @@ async fn chain(name: &str) -> anyhow::Result<Stage> {
     move_below(&stage, 2, 1).await?;
     move_below(&stage, 3, 2).await?;
     let linked = async |stage: &Stage| Ok(source(stage, 2).await? == Some(1) && source(stage, 3).await? == Some(2));
-    stage.until("linked", PATIENCE, linked).await?;
+    stage.until("the chain to replicate", PATIENCE, linked).await?;
     // Wait until the cluster status shows the chain too.
     let seen = async |stage: &Stage| {
         let status = stage.status().await?;
@@ -114,7 +117,7 @@ async fn chain(name: &str) -> anyhow::Result<Stage> {
         let of = |index: usize| Some(stage.server(index).addr().to_string().into());
         Ok(source_of(2) == of(1) && source_of(3) == of(2))
     };
-    stage.until("seen as a chain", PATIENCE, seen).await?;
+    stage.until("the status to show the chain", PATIENCE, seen).await?;
     stage.ready().await?;
     Ok(stage)
 }
@@ -135,15 +138,15 @@ async fn deeper(name: String, dies: usize) -> anyhow::Result<Report> {
     stage.server_mut(dies).crash()?;
     let killed = Instant::now();
     let moved = async |stage: &Stage| Ok(![None, Some(dies)].contains(&source(stage, below).await?));
-    stage.until("moved", PATIENCE, moved).await?;
+    stage.until("the replica to get a new source", PATIENCE, moved).await?;
     let moved_ms = killed.elapsed().as_millis();
     sleep(Duration::from_secs(2)).await;
     let (after, to) = (sources(&stage).await?, source(&stage, below).await?.unwrap_or_default());
-    ensure!(before == after, "servers {others:?} followed {before:?}, and follow {after:?}");
+    ensure!(before == after, "the sources of servers {others:?} changed from {before:?} to {after:?}");
     stage.writes_go_on().await?;
     stage.server_mut(dies).restart().await?;
     let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("server {below} follows {to} after {moved_ms} ms")))
+    Ok(report.noting(format!("server {below} replicates from {to} after {moved_ms} ms")))
 }
 
 async fn deep_primary(name: String) -> anyhow::Result<Report> {
@@ -152,15 +155,15 @@ async fn deep_primary(name: String) -> anyhow::Result<Report> {
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
     let chosen = stage.primary().await?;
-    ensure!([1, 4].contains(&chosen), "server {chosen} was promoted, which followed another replica");
+    ensure!([1, 4].contains(&chosen), "server {chosen} was promoted, but it was not a direct replica");
     stage.writes_go_on().await?;
     let follows = async |stage: &Stage| {
         let (one, two) = (source(stage, 2).await?, source(stage, 3).await?);
         Ok(one.is_some_and(|of| of != 0) && two.is_some_and(|of| of != 0))
     };
-    stage.until("following, the chain", PATIENCE, follows).await?;
+    stage.until("the chain to replicate again", PATIENCE, follows).await?;
     let chain = [source(&stage, 2).await?, source(&stage, 3).await?].map(Option::unwrap_or_default);
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("promoted {chosen}; 2 follows {}, 3 follows {}", chain[0], chain[1])))
+    Ok(report.noting(format!("promoted {chosen}; the source of 2 is {}, and of 3 is {}", chain[0], chain[1])))
 }

@@ -42,7 +42,7 @@ pub fn scenarios() -> Vec<Scenario> {
             let hours = by_ms / HOUR_MS;
             let when = if matches!(whose, Whose::Primary) { " while commits wait" } else { "" };
             let expects =
-                format!("the clock of the {word} jumps by {hours:+} h{when}: nothing for 10 s; then the primary dies");
+                format!("the {word}'s clock jumps by {hours:+} h{when}: no failover for 10 s; then the primary dies");
             let run = move |name| jumped(name, whose, by_ms, Setup::default());
             all.push(scenario(&format!("F30-{word}-{side}"), 120, &expects, run));
         }
@@ -51,13 +51,13 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F30-primary-behind-idle",
             120,
-            "the clock of the primary jumps by -1 h while nobody writes, its next heartbeat is an hour away: the same",
+            "like F30-primary-behind without writers, so that the next heartbeat is an hour away",
             |name| jumped(name, Whose::Primary, -HOUR_MS, Setup { writers: 0, ..Setup::default() }),
         ),
         scenario(
             "F30-claim-ahead",
             90,
-            "the chosen server's clock jumps by +1 h before the leader lets clients write: it claims the server again",
+            "the chosen server's clock jumps by +1 h before it is writable: the leader retakes the promotion lock",
             |name| claimed(name, HOUR_MS),
         ),
         scenario(
@@ -86,11 +86,11 @@ async fn jumped(name: String, whose: Whose, by_ms: i64, setup: Setup) -> anyhow:
     stage.bring_back(0).await?;
     let mut report = stage.judge(Expect::default()).await?;
     report.slow |= calm_ms > CALM_MS;
-    Ok(report.noting(format!("longest pause of writes between jump and death {calm_ms:.0} ms")))
+    Ok(report.noting(format!("longest write pause between the clock jump and the crash: {calm_ms:.0} ms")))
 }
 
 fn clock(clock: Option<&Clock>) -> anyhow::Result<&Clock> {
-    clock.context("it has no clock of its own")
+    clock.context("the process has no adjustable clock")
 }
 
 fn now_ms() -> anyhow::Result<i64> {
@@ -130,10 +130,11 @@ async fn leader_jumps(stage: &Stage, by_ms: i64) -> anyhow::Result<()> {
     clock(stage.leader().await?.clock.as_ref())?.jump(by_ms)?;
     let told = async |stage: &Stage| {
         let lease = stage.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
-        let time: Timestamp = lease.data["spec"]["renewTime"].as_str().context("never renewed")?.parse()?;
+        let time: Timestamp =
+            lease.data["spec"]["renewTime"].as_str().context("the Lease has no renewTime")?.parse()?;
         off(time.as_millisecond(), by_ms)
     };
-    stage.until("renewed by the clock that jumped", PATIENCE, told).await?;
+    stage.until("the Lease's renewTime to show the clock jump", PATIENCE, told).await?;
     Ok(())
 }
 
@@ -142,9 +143,13 @@ async fn leader_jumps(stage: &Stage, by_ms: i64) -> anyhow::Result<()> {
 async fn calm(stage: &Stage) -> anyhow::Result<f64> {
     let (before, started) = (led_by(stage).await?, Instant::now());
     while started.elapsed() < CALM {
-        ensure!(stage.records().await?.is_empty(), "a needless failover: {:?}", stage.records().await?.last());
+        ensure!(
+            stage.records().await?.is_empty(),
+            "an unnecessary failover started: {:?}",
+            stage.records().await?.last()
+        );
         let now = led_by(stage).await?;
-        ensure!(now == before, "{now:?} lead after the jump, {before:?} led before");
+        ensure!(now == before, "the leader changed from {before:?} to {now:?} after the clock jump");
         let (status, reason, message) = stage.condition("Durable").await?;
         ensure!(status == "True", "Durable is {status}: {reason}: {message}");
         sleep(Duration::from_millis(100)).await;
@@ -153,7 +158,7 @@ async fn calm(stage: &Stage) -> anyhow::Result<f64> {
     let fallbacks = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
                      WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_no_times'";
     let fallbacks = stage.value(0, fallbacks).await?;
-    ensure!(fallbacks == "0", "commits waited for nobody, {fallbacks} times");
+    ensure!(fallbacks == "0", "semi-sync fell back to asynchronous replication {fallbacks} times");
     let history = stage.writers.as_ref().map(Writers::history);
     let pause_ms = history.and_then(|history| history.longest_pause_ms(stage.since.0)).unwrap_or_default();
     ensure!(pause_ms < STALL_MS, "writes paused for {pause_ms} ms after the jump");
@@ -179,15 +184,15 @@ async fn led_by(stage: &Stage) -> anyhow::Result<(Option<String>, Vec<usize>)> {
 async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { clocks: true, ..Setup::default() }).await?;
     stage.pods[0].arm(&["STOP before:Unfence".to_owned()])?;
-    ensure!(stage.leader().await?.number == 0 && stage.pods[0].starts() == 1, "another operator leads");
+    ensure!(stage.leader().await?.number == 0 && stage.pods[0].starts() == 1, "operator 0 is not the leader");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     let frozen = async |stage: &Stage| Ok(stage.pods[0].is_frozen());
-    stage.until("frozen before Unfence", Duration::from_secs(10), frozen).await?;
+    stage.until("the leader to freeze before Unfence", Duration::from_secs(10), frozen).await?;
     let froze = Instant::now();
-    let record = stage.records().await?.pop().context("no record")?;
-    let chosen = record["newPrimary"].as_str().context("nobody was chosen")?;
-    let chosen = stage.index_of(chosen).context("a stranger was chosen")?;
+    let record = stage.records().await?.pop().context("no MysqlFailover exists")?;
+    let chosen = record["newPrimary"].as_str().context("the MysqlFailover has no newPrimary")?;
+    let chosen = stage.index_of(chosen).context("the chosen server is not part of the test")?;
     // On a busy machine, a process keeps running briefly after it requests SIGSTOP for itself, so the server may
     // already be writable.
     let late = is_writable(stage.server(chosen)).await?;
@@ -203,17 +208,17 @@ async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     let log = std::fs::read_to_string(stage.pods[0].log_file())?;
     let opened =
         log.lines().any(|line| line.contains("recovery step succeeded") && line.contains(r#""step":"Unfence""#));
-    ensure!(by_ms > 0 || late || !opened, "the leader that was frozen let clients write; {}", stage.logs());
+    ensure!(by_ms > 0 || late || !opened, "the frozen former leader made a server writable; {}", stage.logs());
     // The server checks two deadlines: first whether the statement arrived in time, then whether the promotion lock is
     // still valid.
     let refused = log.contains("the promotion lock has expired on the server's clock")
         || log.contains("SET GLOBAL read_only = OFF had no effect because it arrived after its deadline");
     let ended = refused || log.contains("the promotion lock has expired or was lost");
-    ensure!(by_ms < 0 || late || ended, "the claim outlived its deadline; {}", stage.logs());
+    ensure!(by_ms < 0 || late || ended, "the promotion lock outlived its deadline; {}", stage.logs());
     let seen = match () {
-        () if late => "froze too late: clients could write already",
-        () if refused => "the server refused once",
-        () => "the server was not asked",
+        () if late => "the leader froze after the server was already writable",
+        () if refused => "the server rejected the late statement",
+        () => "no late statement was sent",
     };
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::of_another_leader()).await?;

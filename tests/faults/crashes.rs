@@ -60,30 +60,27 @@ pub fn scenarios() -> Vec<Scenario> {
 fn words(play: Play) -> (&'static str, &'static str) {
     match play {
         Play::Dead => ("", "the primary dies"),
-        Play::Backlog => ("backlog-", "the primary dies, no replica has applied what it received"),
-        Play::Kept => ("kept-", "the primary dies, Baton keeps semi-sync"),
-        Play::Rejoin => ("rejoin-", "the primary dies and is back, Baton keeps semi-sync"),
+        Play::Backlog => ("backlog-", "the primary dies while every replica has an unapplied relay log"),
+        Play::Kept => ("kept-", "the primary dies, and Baton manages semi-sync"),
+        Play::Rejoin => ("rejoin-", "the primary dies and returns, and Baton manages semi-sync"),
         Play::Blocked => {
-            ("blocked-", "the primary dies, then one of two ackers: nobody is promoted until that is back")
+            ("blocked-", "the primary and one of two semi-sync replicas die: no promotion until it returns")
         }
         Play::Short => {
-            ("short-", "the primary dies, then one of three ackers, W=2: nobody is promoted until that is back")
+            ("short-", "the primary and one of three semi-sync replicas die, W=2: no promotion until it returns")
         }
-        Play::Back => ("back-", "the primary is back and an acker dies: the failover is given up, the primary stays"),
-        Play::Errant => ("errant-", "the primary dies, each replica gets a transaction of its own: refused"),
-        Play::Forced => ("forced-", "a person replaces a living primary"),
-        Play::ForcedAsync => ("forced-async-", "a person replaces a living primary, asynchronous"),
-        Play::Switchover => ("switchover-", "a healthy primary hands over"),
-        Play::SwitchoverAsync => ("switchover-async-", "a healthy primary hands over, asynchronous"),
-        Play::SwitchoverBehind => {
-            ("switchover-behind-", "a healthy primary hands over to a server that still lacks something")
+        Play::Back => ("back-", "the primary returns and a semi-sync replica dies: the failover is aborted"),
+        Play::Errant => ("errant-", "the primary dies, and each replica gets an errant transaction: refused"),
+        Play::Forced => ("forced-", "forced failover of a running primary"),
+        Play::ForcedAsync => ("forced-async-", "forced failover of a running primary, asynchronous"),
+        Play::Switchover => ("switchover-", "switchover"),
+        Play::SwitchoverAsync => ("switchover-async-", "switchover, asynchronous"),
+        Play::SwitchoverBehind => ("switchover-behind-", "switchover to a replica that still lacks transactions"),
+        Play::RolledBack => {
+            ("switchover-rollback-", "the switchover's target dies after writes are blocked: rolled back")
         }
-        Play::RolledBack => (
-            "switchover-rollback-",
-            "the server that takes over dies when writes have stopped: the old primary goes on",
-        ),
-        Play::Job => ("job-", "the primary dies, and no pod of the Job starts that is to replace it"),
-        Play::TakeOver => ("again-", "the primary dies, and the leader that began"),
+        Play::Job => ("job-", "the primary dies, and the failover Job's pod never starts"),
+        Play::TakeOver => ("again-", "the primary dies, and so does the leader that started the failover"),
         Play::Stalled => ("stalled-", "the primary's disk stalls"),
     }
 }
@@ -221,7 +218,7 @@ impl Crash {
             let pod = &stage.pods[fails];
             Ok(if kills { pod.starts() > starts } else { pod.is_frozen() })
         };
-        stage.until(&format!("struck {}", self.point), REACHED, struck).await?;
+        stage.until(&format!("the leader to reach failpoint {}", self.point), REACHED, struck).await?;
         let since = Instant::now();
         match self.play {
             Play::TakeOver => stage.pods[leader].rest(false),
@@ -252,7 +249,7 @@ impl Crash {
             let ended = |record: &serde_json::Value| ["Failed", "Refused"].iter().any(|end| record["phase"] == *end);
             Ok(!records.is_empty() && records.iter().all(ended))
         };
-        stage.until("given up", PATIENCE, given_up).await.map(drop)
+        stage.until("the failover to fail or be refused", PATIENCE, given_up).await.map(drop)
     }
 
     fn given_up(&self) -> bool {

@@ -20,44 +20,44 @@ const SMALL: u32 = 260;
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
-        scenario("F19", 120, "the primary's disk is full: a replica with space takes over", full_primary),
+        scenario("F19", 120, "the primary's disk is full: a replica with free space is promoted", full_primary),
         scenario(
             "F19-hang",
             120,
-            "the same, and MySQL waits for space with its commits while it reads: it is fenced and replaced within 10 s",
+            "like F19, but commits hang while reads work: the primary is fenced and replaced within 10 s",
             full_and_hanging,
         ),
         scenario(
             "F19-hang-left",
             180,
-            "the same with failover.stalledPrimary: DetectOnly: nothing is done, and it goes on once there is space",
+            "like F19-hang with failover.stalledPrimary: DetectOnly: no failover, and commits resume with free space",
             full_and_left,
         ),
         scenario(
             "F20",
             120,
-            "W=2 of 4 ackers, one's disk runs full and its server ends, then the primary dies: another is promoted",
+            "W=2 of 4 semi-sync replicas; one exits on a full disk, then the primary dies: another is promoted",
             full_acker,
         ),
         scenario(
             "F20-waits",
             240,
-            "an acker's applier waits for space, its threads run, it acknowledges and is preferred; the primary dies: another wins",
+            "the preferred replica sends ACKs, but its applier waits for space; the primary dies: another is promoted",
             full_applier,
         ),
         scenario(
             "F20-only",
             240,
-            "the only server that has everything waits for space: it is waited for and told, and promoted once there is space",
+            "the only replica with every write waits for disk space: the failover reports that, waits and promotes it",
             full_and_only,
         ),
         scenario(
             "F21",
             120,
-            "the disks of all replicas run full and they end: no failover, writes go on once they are back",
+            "all replicas exit on full disks: no failover, and writes resume when they return",
             |name| full_replicas(name, volumes(&[2, 3])),
         ),
-        scenario("F21-saturated", 120, "the same, and commits that wait use up the primary's connections", |name| {
+        scenario("F21-saturated", 120, "like F21, and waiting commits exhaust the primary's connections", |name| {
             full_replicas(name, Setup { more: vec!["--max-connections=100"], ..volumes(&[2, 3]) })
         }),
     ]
@@ -96,7 +96,7 @@ async fn full_primary(name: String) -> anyhow::Result<Report> {
 async fn fill_with_redo_left(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
     let other = ["sh", "-c", "find '{data}/#innodb_redo' -type f ! -size 1024k | wc -l"];
     let settled = async |stage: &Stage| Ok(stage.server(index).run_beside(&other)?.trim() == "0");
-    stage.until("every file of the redo log of its size", PATIENCE, settled).await?;
+    stage.until("all redo log files to reach their final size", PATIENCE, settled).await?;
     stage.strike("full");
     fill(stage, index)
 }
@@ -108,7 +108,7 @@ async fn full_and_hanging(name: String) -> anyhow::Result<Report> {
     fill_with_redo_left(&mut stage, 0).await?;
     stage.failed_over(0, PATIENCE).await?;
     let record = stage.records().await?.pop().unwrap_or_default();
-    ensure!(shows_stall(&record), "it was replaced for another reason: {}", record["evidence"]);
+    ensure!(shows_stall(&record), "the failover's evidence does not report hanging commits: {}", record["evidence"]);
     free(&stage, 0)?;
     stage.bring_back(0).await?;
     stage.judge(Expect::default()).await
@@ -120,22 +120,18 @@ async fn full_and_left(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, detect_only()).await?;
     fill_with_redo_left(&mut stage, 0).await?;
     let shown = async |stage: &Stage| stage.shows("StalledPrimary").await;
-    stage.until("seen to hang", PATIENCE, shown).await?;
+    stage.until("the analysis StalledPrimary", PATIENCE, shown).await?;
     let acknowledged = stage.acknowledged();
     let rows = stage.server(0).value("SELECT COUNT(*) FROM app.writes").await?;
-    ensure!(rows.parse::<u64>()? >= acknowledged, "it shows {rows} rows and acknowledged {acknowledged}");
+    ensure!(rows.parse::<u64>()? >= acknowledged, "the primary has {rows} rows, but confirmed {acknowledged}");
     stage.quiet(10).await?;
-    ensure!(stage.shows("StalledPrimary").await?, "it hangs no more");
-    ensure!(
-        stage.acknowledged() == acknowledged,
-        "{} rows more were acknowledged",
-        stage.acknowledged() - acknowledged
-    );
+    ensure!(stage.shows("StalledPrimary").await?, "the analysis StalledPrimary has disappeared");
+    ensure!(stage.acknowledged() == acknowledged, "{} more writes were confirmed", stage.acknowledged() - acknowledged);
     free(&stage, 0)?;
     let goes_on = async |stage: &Stage| Ok(stage.acknowledged() > acknowledged);
-    let healed_ms = stage.until("committing again", PATIENCE * 2, goes_on).await?;
+    let healed_ms = stage.until("commits to resume", PATIENCE * 2, goes_on).await?;
     let report = stage.judge(Expect { failovers: (0, 0), waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("it went on {:.0} s after there was space", healed_ms as f64 / 1000.0)))
+    Ok(report.noting(format!("commits resumed {:.0} s after space was freed", healed_ms as f64 / 1000.0)))
 }
 
 async fn full_acker(name: String) -> anyhow::Result<Report> {
@@ -146,7 +142,7 @@ async fn full_acker(name: String) -> anyhow::Result<Report> {
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? != 1, "the one without space was promoted");
+    ensure!(stage.primary().await? != 1, "the replica with the full disk was promoted");
     free(&stage, 1)?;
     stage.server_mut(1).restart().await?;
     stage.bring_back(0).await?;
@@ -176,8 +172,8 @@ async fn applier_waits(name: &str, setup: Setup) -> anyhow::Result<Stage> {
         let after = sets(stage, 1).await?;
         Ok(before.0 == after.0 && before.1 != after.1)
     };
-    stage.until("its applier waits for space while it receives", PATIENCE, hangs).await?;
-    ensure!(stage.server(1).value(applier).await? == "ON", "its applier does not run");
+    stage.until("the applier to block while the receiver runs", PATIENCE, hangs).await?;
+    ensure!(stage.server(1).value(applier).await? == "ON", "the applier thread is not running");
     Ok(stage)
 }
 
@@ -188,16 +184,16 @@ async fn full_applier(name: String) -> anyhow::Result<Report> {
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE * 2).await?;
-    ensure!(stage.primary().await? != 1, "the one that cannot commit was promoted");
+    ensure!(stage.primary().await? != 1, "the replica that cannot commit was promoted");
     let acknowledged = stage.acknowledged();
     free(&stage, 1)?;
     stage.bring_back(0).await?;
     let applied = async |stage: &Stage| {
         Ok(stage.server(1).value("SELECT COUNT(*) FROM app.writes").await?.parse::<u64>()? >= acknowledged)
     };
-    let healed_ms = stage.until("applying again", PATIENCE * 2, applied).await?;
+    let healed_ms = stage.until("the replica to apply its backlog", PATIENCE * 2, applied).await?;
     let report = stage.judge(Expect { pause_ms: Some(15_000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("it had applied everything {:.0} s after there was space", healed_ms as f64 / 1000.0)))
+    Ok(report.noting(format!("the replica caught up {:.0} s after space was freed", healed_ms as f64 / 1000.0)))
 }
 
 /// Kills the primary when only the replica with the full disk has received all confirmed writes. The other replica is
@@ -214,21 +210,21 @@ async fn full_and_only(name: String) -> anyhow::Result<Report> {
         let message = record["message"].as_str().unwrap_or_default();
         Ok(record["newPrimary"] == only.as_str() && message.contains(&only) && message.contains("no progress"))
     };
-    let told_ms = stage.until("told what it waits for", PATIENCE, told).await?;
+    let told_ms = stage.until("the MysqlFailover to report the stuck applier", PATIENCE, told).await?;
     let before = sets(&stage, 1).await?;
-    ensure!(before.0 != before.1, "there is nothing to wait for: {before:?}");
+    ensure!(before.0 != before.1, "the replica has no unapplied transactions: {before:?}");
     stage.unpromoted(15).await?;
     let after = sets(&stage, 1).await?;
-    ensure!(before == after, "what it had was {before:?}, and is {after:?}");
+    ensure!(before == after, "the replica's GTID sets changed from {before:?} to {after:?}");
     free(&stage, 1)?;
     let freed = Instant::now();
     stage.failed_over(0, PATIENCE * 2).await?;
-    ensure!(stage.primary().await? == 1, "the one that lacks rows was promoted");
+    ensure!(stage.primary().await? == 1, "the replica that lacks confirmed writes was promoted");
     let took_s = freed.elapsed().as_secs();
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
     Ok(report.noting(format!(
-        "told after {told_ms} ms; promoted {took_s} s after there was space: MySQL tries again each minute"
+        "reported after {told_ms} ms; promoted {took_s} s after space was freed (MySQL retries once a minute)"
     )))
 }
 

@@ -24,7 +24,7 @@ impl Stage {
             let paused_ms = (end - start).as_millis();
             ensure!(
                 in_time(start, end, bound, &told),
-                "nobody could write for {paused_ms} ms, and Ready does not say why"
+                "writes paused for {paused_ms} ms, and the Ready condition did not report why in time"
             );
         }
         let status = self.status().await?;
@@ -33,7 +33,7 @@ impl Stage {
         }
         for record in self.objects().await? {
             let missing = unexplained(&record);
-            ensure!(missing.is_empty(), "a record that does not explain itself: {}: {record}", missing.join(", "));
+            ensure!(missing.is_empty(), "a MysqlFailover lacks {}: {record}", missing.join(", "));
         }
         Ok(())
     }
@@ -85,11 +85,11 @@ fn unexplained(record: &Value) -> Vec<&'static str> {
     let failed = status["steps"].as_array().into_iter().flatten().filter(|step| step["outcome"] == "Failed");
     [
         (says(&cause["analysis"]), "the cause"),
-        (if forced { says(&cause["reason"]) } else { seen }, "what was seen"),
-        (all("candidates", "reason"), "why a server was chosen or not"),
-        (!phase("Succeeded") || reopened || chosen(), "who was chosen"),
-        (!(phase("Failed") || phase("Refused")) || says(&status["message"]), "why it ended so"),
-        (failed.into_iter().all(|step| says(&step["reason"])), "why a step failed"),
+        (if forced { says(&cause["reason"]) } else { seen }, "the evidence"),
+        (all("candidates", "reason"), "the reason for a candidate's verdict"),
+        (!phase("Succeeded") || reopened || chosen(), "the chosen server"),
+        (!(phase("Failed") || phase("Refused")) || says(&status["message"]), "the reason for the failure"),
+        (failed.into_iter().all(|step| says(&step["reason"])), "the reason for a failed step"),
     ]
     .into_iter()
     .filter_map(|(holds, what)| (!holds).then_some(what))
@@ -106,10 +106,10 @@ mod tests {
         let now = Instant::now();
         let after = |ms: u64| now + Duration::from_millis(ms);
         let in_time = |start, end, told: &[_]| in_time(start, end, Duration::from_secs(5), told);
-        assert!(in_time(now, after(5900), &[]), "it is short");
-        assert!(!in_time(now, after(9000), &[(after(7000), true)]), "it is said too late");
+        assert!(in_time(now, after(5900), &[]), "a short pause needs no explanation");
+        assert!(!in_time(now, after(9000), &[(after(7000), true)]), "the explanation came too late");
         assert!(in_time(now, after(9000), &[(after(4000), true), (after(4100), false)]));
-        assert!(in_time(after(100), after(9000), &[(now, true)]), "it is said already");
+        assert!(in_time(after(100), after(9000), &[(now, true)]), "the problem was reported before the pause");
         assert!(!in_time(after(100), after(9000), &[(now, true), (after(50), false)]));
     }
 
@@ -128,19 +128,19 @@ mod tests {
             "spec": { "cause": { "analysis": "DeadPrimary", "server": "a:1" } },
             "status": {
                 "phase": "Succeeded", "oldPrimary": "a:1", "newPrimary": "b:1",
-                "evidence": [{ "server": "b:1", "saw": "it lost its source" }],
-                "candidates": [{ "server": "b:1", "verdict": "Chosen", "reason": "it has the most" }],
+                "evidence": [{ "server": "b:1", "saw": "lost the connection to its source" }],
+                "candidates": [{ "server": "b:1", "verdict": "Chosen", "reason": "most advanced replica" }],
                 "steps": [{ "step": "Claim", "outcome": "Done" }],
             },
         });
         assert!(unexplained(&record).is_empty());
         for (place, value, lacks) in [
             ("/spec/cause/analysis", json!(""), "the cause"),
-            ("/status/evidence", json!([]), "what was seen"),
-            ("/status/candidates/0/reason", json!(""), "why a server was chosen or not"),
-            ("/status/candidates/0/verdict", json!("Eligible"), "who was chosen"),
-            ("/status/phase", json!("Refused"), "why it ended so"),
-            ("/status/steps/0/outcome", json!("Failed"), "why a step failed"),
+            ("/status/evidence", json!([]), "the evidence"),
+            ("/status/candidates/0/reason", json!(""), "the reason for a candidate's verdict"),
+            ("/status/candidates/0/verdict", json!("Eligible"), "the chosen server"),
+            ("/status/phase", json!("Refused"), "the reason for the failure"),
+            ("/status/steps/0/outcome", json!("Failed"), "the reason for a failed step"),
         ] {
             let mut record = record.clone();
             *record.pointer_mut(place).unwrap() = value;

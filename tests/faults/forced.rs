@@ -23,22 +23,22 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F45",
             90,
-            "clients with SUPER stay with a primary that a person replaces: ended, and back at once, they may write a moment more",
+            "forced failover while clients with SUPER reconnect to the old primary: they can briefly still write",
             |name| stuck(name, Setup::default(), How::ForcedAbove),
         ),
         scenario(
             "F46",
             90,
-            "a person replaces a living primary, and a proxy goes on with the old one: it acknowledges nothing any more",
+            "forced failover while a proxy keeps using the old primary, which confirms no more writes",
             |name| stuck(name, Setup::default(), How::Forced),
         ),
-        scenario("F46-async", 90, "the same, asynchronous: it hands over what it has", move |name| {
+        scenario("F46-async", 90, "like F46, asynchronous: the new primary gets every transaction", move |name| {
             stuck(name, asynchronous(), How::Forced)
         }),
         scenario(
             "S46",
             90,
-            "a healthy primary hands over, and a proxy goes on with it: it commits nothing that the new one lacks",
+            "switchover while a proxy keeps using the old primary, which commits nothing that the new one lacks",
             |name| stuck(name, Setup::default(), How::HandsOver),
         ),
     ]
@@ -67,8 +67,8 @@ impl Stage {
 
     /// Returns the GTIDs that originated on a server and that the new primary did not have when it was chosen.
     async fn committed_late(&self, index: usize) -> anyhow::Result<String> {
-        let record = self.records().await?.pop().context("no record")?;
-        let had = record["promotedSet"].as_str().context("it does not say what the new primary had")?;
+        let record = self.records().await?.pop().context("no MysqlFailover exists")?;
+        let had = record["promotedSet"].as_str().context("the MysqlFailover has no promotedSet")?;
         let own = self.own(index).await?;
         Ok(self.server(index).value(&format!("SELECT GTID_SUBTRACT('{own}', '{had}')")).await?)
     }
@@ -107,7 +107,7 @@ async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
         }
         sleep(Duration::from_secs(2)).await;
     }
-    stage.writers.as_ref().context("nobody writes")?.stick(Some(0));
+    stage.writers.as_ref().context("the scenario has no writers")?.stick(Some(0));
     stage.strike("move");
     if hands_over {
         stage.hand_over("move", 2).await?;
@@ -115,26 +115,30 @@ async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
         stage.force("move", Some(2)).await?;
     }
     stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? == 2, "another server than the one that was asked for was promoted");
+    ensure!(stage.primary().await? == 2, "the requested server was not promoted");
     let (own, acknowledged, moved) = (stage.own(0).await?, stage.acknowledged(), Instant::now());
     let mut refused = 0;
     while moved.elapsed() < STUCK {
-        ensure!(!takes_a_row(stage.server(0)).await, "it took a row after it was replaced");
+        ensure!(!takes_a_row(stage.server(0)).await, "the old primary accepted a write after it was replaced");
         refused += 1;
         sleep(Duration::from_millis(100)).await;
     }
     let (own_now, acknowledged_now) = (stage.own(0).await?, stage.acknowledged());
-    ensure!(own == own_now, "the old primary had {own} when it was replaced, and committed on: {own_now}");
-    ensure!(acknowledged == acknowledged_now, "it acknowledged {} rows more", acknowledged_now - acknowledged);
+    ensure!(own == own_now, "the old primary's GTIDs grew from {own} to {own_now} after it was replaced");
+    ensure!(
+        acknowledged == acknowledged_now,
+        "the old primary confirmed {} more writes",
+        acknowledged_now - acknowledged
+    );
     if hands_over {
         let late = stage.committed_late(0).await?;
         ensure!(late.is_empty(), "the old primary committed {late} after the new one was chosen");
     }
-    let writers = stage.writers.as_ref().context("nobody writes")?;
+    let writers = stage.writers.as_ref().context("the scenario has no writers")?;
     writers.stick(None);
     // `offline_mode` does not block privileged clients. Until `super_read_only` is set, they can commit writes that
     // only the old primary has.
     let lossy = how == How::ForcedAbove;
     let report = stage.judge(Expect { told_s: None, lossy, ..Expect::default() }).await?;
-    Ok(report.noting(format!("refused {refused} times; {} s of it are the pause", STUCK.as_secs())))
+    Ok(report.noting(format!("{refused} inserts were rejected; the pause includes those {} s", STUCK.as_secs())))
 }

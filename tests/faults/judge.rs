@@ -123,7 +123,7 @@ impl Stage {
         if let Some(writers) = &writers {
             ensure!(
                 writers.acknowledged(ALIVE_ROWS, PATIENCE).await,
-                "nobody can write in the end: {}",
+                "clients cannot write at the end of the scenario: {}",
                 self.state().await
             );
         }
@@ -137,7 +137,7 @@ impl Stage {
         let changes = history.gaps().len();
         ensure!(
             changes <= failovers,
-            "two servers acknowledged in turns: {changes} changes, {failovers} failovers: {:?}",
+            "two servers confirmed writes alternately ({changes} changes, {failovers} failovers): {:?}",
             history.gaps()
         );
         let primary = self.one_writable(&expect.down).await?;
@@ -145,8 +145,8 @@ impl Stage {
         if self.setup.writers > 0 {
             present = rows(&self.config, &primary, history.run).await?;
             let verdict = history.check(&present);
-            ensure!(verdict.unexpected.is_empty(), "rows that were refused are there: {:?}", verdict.unexpected);
-            ensure!(expect.lossy || verdict.lost.is_empty(), "LOST {:?}", verdict.lost);
+            ensure!(verdict.unexpected.is_empty(), "rejected rows exist on the primary: {:?}", verdict.unexpected);
+            ensure!(expect.lossy || verdict.lost.is_empty(), "confirmed writes were LOST: {:?}", verdict.lost);
             (acknowledged, lost) = (verdict.acknowledged, verdict.lost.len());
         }
         let same = self.converged(&primary, &expect.down).await?;
@@ -155,7 +155,7 @@ impl Stage {
             for addr in same.iter().chain([&primary]) {
                 let differ: Vec<_> =
                     rows(&self.config, addr, history.run).await?.symmetric_difference(&present).copied().collect();
-                ensure!(differ.is_empty(), "of the rows of {primary} {addr} has others: {differ:?}");
+                ensure!(differ.is_empty(), "rows differ between {primary} and {addr}: {differ:?}");
             }
         }
         self.explained(&history, expect.told_s).await?;
@@ -181,14 +181,17 @@ impl Stage {
                 ["Succeeded", "Failed", "Refused"].contains(&record["phase"].as_str().unwrap_or_default())
             }))
         };
-        self.until("finished, every record", PATIENCE, done).await?;
+        self.until("every MysqlFailover to finish", PATIENCE, done).await?;
         let records = self.records().await?;
         let unlisted: Vec<_> = records.iter().flat_map(unlisted).collect();
         ensure!(unlisted.is_empty(), "no scenario kills the leader at {unlisted:?}");
         let epochs: Vec<_> = records.iter().filter_map(|record| record["epoch"].as_i64()).collect();
-        ensure!(epochs.windows(2).all(|pair| pair[0] < pair[1]), "epochs do not grow: {epochs:?}");
+        ensure!(epochs.windows(2).all(|pair| pair[0] < pair[1]), "epochs do not increase: {epochs:?}");
         let now = self.status().await?["epoch"].as_i64().unwrap_or_default();
-        ensure!(epochs.iter().all(|epoch| *epoch <= now), "epoch {now} and records {epochs:?}");
+        ensure!(
+            epochs.iter().all(|epoch| *epoch <= now),
+            "a MysqlFailover's epoch exceeds the cluster's epoch {now}: {epochs:?}"
+        );
         Ok(records.iter().filter(|record| record["phase"] == "Succeeded").count())
     }
 
@@ -210,10 +213,13 @@ impl Stage {
             match (writable.as_slice(), unknown) {
                 ([one], None) if routed == [one.host()] => return Ok(one.clone()),
                 (_, Some((index, error))) if started.elapsed() > PATIENCE => {
-                    return Err(error.context(format!("server {index} does not answer")));
+                    return Err(error.context(format!("server {index} does not respond")));
                 }
                 _ if started.elapsed() < PATIENCE => sleep(Duration::from_millis(200)).await,
-                _ => bail!("writable are {writable:?}, the Service leads to {routed:?}; {}", self.state().await),
+                _ => bail!(
+                    "the writable servers are {writable:?}, and the Service points to {routed:?}; {}",
+                    self.state().await
+                ),
             }
         }
     }
@@ -222,7 +228,7 @@ impl Stage {
     /// servers that match the primary.
     async fn converged(&self, primary: &ServerAddr, down: &[usize]) -> anyhow::Result<Vec<ServerAddr>> {
         let mut all_the_same = Vec::new();
-        let primary = self.index_of(&primary.to_string()).context("an unknown primary")?;
+        let primary = self.index_of(&primary.to_string()).context("the primary is not part of the test")?;
         for (index, server) in self.topology.servers.iter().enumerate() {
             if index == primary || down.contains(&index) {
                 continue;
@@ -235,7 +241,8 @@ impl Stage {
                 }
                 Ok(quarantined(&stage.status().await?, server.addr()) && !is_writable(server).await?)
             };
-            let converged = self.until(&format!("converged, {}", server.addr()), PATIENCE, same).await;
+            let converged =
+                self.until(&format!("{} to catch up or be quarantined", server.addr()), PATIENCE, same).await;
             if let Err(error) = converged {
                 return Err(error.context(replication(server).await));
             }

@@ -19,25 +19,25 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F01-zones",
             120,
-            "the primary and all others of its zone die, acknowledgements come from other zones: another zone has everything",
+            "the primary's whole zone dies, and ACKs come from other zones: no confirmed write is lost",
             zone_lost,
         ),
         scenario(
             "F13-kept",
             120,
-            "both ackers hang where Baton keeps semi-sync: a third replica acknowledges in their place",
+            "Baton manages semi-sync, and both semi-sync replicas hang: a third replica takes over the ACKs",
             deputy,
         ),
         scenario(
             "F14-kept",
             90,
-            "the same where Baton keeps semi-sync: repaired, and the failover loses nothing",
+            "like F14, but Baton manages semi-sync: it restores the timeout, and no confirmed write is lost",
             mended,
         ),
         scenario(
             "F15-kept",
             120,
-            "somebody lets another replica acknowledge where Baton keeps semi-sync: it is switched off again",
+            "Baton manages semi-sync, and a user enables it on another replica: Baton disables it again",
             stray,
         ),
     ]
@@ -55,16 +55,16 @@ async fn mended(name: String) -> anyhow::Result<Report> {
     let lossless = stage.value(0, variable).await?;
     stage.sql(0, &["SET GLOBAL rpl_semi_sync_source_timeout = 1000"]).await?;
     let repaired = async |stage: &Stage| Ok(stage.value(0, variable).await? == lossless);
-    let repaired_ms = stage.until("repaired", PATIENCE, repaired).await?;
+    let repaired_ms = stage.until("the semi-sync timeout to be restored", PATIENCE, repaired).await?;
     // Wait until the settings that are probed less often have been read again.
     sleep(Duration::from_secs(3)).await;
-    ensure!(stage.condition("Durable").await?.0 == "True", "not durable");
+    ensure!(stage.condition("Durable").await?.0 == "True", "Durable is not True");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
     let records = stage.records().await?;
     let lost = records.last().map(|record| record["lost"]["known"].to_string()).unwrap_or_default();
-    ensure!(lost == "\"None\"", "declared lossy: {lost}");
+    ensure!(lost == "\"None\"", "the failover reports data loss: {lost}");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
     Ok(report.noting(format!("repaired after {repaired_ms} ms")))
@@ -88,7 +88,7 @@ async fn acking(stage: &Stage) -> anyhow::Result<Vec<usize>> {
 async fn two_of_three(name: &str) -> anyhow::Result<(Stage, Vec<usize>, usize)> {
     let stage = Stage::new(name, kept(3)).await?;
     let settled = async |stage: &Stage| Ok(acking(stage).await?.len() == 2);
-    stage.until("acknowledged by two", PATIENCE, settled).await?;
+    stage.until("exactly two semi-sync replicas", PATIENCE, settled).await?;
     stage.ready().await?;
     let ackers = acking(&stage).await?;
     let other = (1..=3).find(|index| !ackers.contains(index)).unwrap_or_default();
@@ -103,10 +103,10 @@ async fn stray(name: String) -> anyhow::Result<Report> {
     let clients = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
                    WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_clients'";
     let off = async |stage: &Stage| Ok(acking(stage).await? == ackers && stage.value(0, clients).await? == "2");
-    stage.until("switched off", PATIENCE, off).await?;
+    stage.until("semi-sync to be disabled on the third replica", PATIENCE, off).await?;
     let off_ms = since.elapsed().as_millis();
     let enabled = stage.value(other, "SELECT @@GLOBAL.rpl_semi_sync_replica_enabled").await?;
-    ensure!(enabled == "0", "it acknowledges again after its next restart");
+    ensure!(enabled == "0", "rpl_semi_sync_replica_enabled is still ON on the third replica");
     stage.ready().await?;
     stage.strike("part and kill");
     // Isolate the replica without semi-sync. The failover must not need it, because it no longer sends ACKs.
@@ -117,7 +117,7 @@ async fn stray(name: String) -> anyhow::Result<Report> {
     stage.heal()?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("switched off after {off_ms} ms")))
+    Ok(report.noting(format!("disabled after {off_ms} ms")))
 }
 
 async fn deputy(name: String) -> anyhow::Result<Report> {
@@ -130,21 +130,21 @@ async fn deputy(name: String) -> anyhow::Result<Report> {
     let since = Instant::now();
     let before = stage.acknowledged();
     let goes_on = async |stage: &Stage| Ok(stage.acknowledged() > before + 20);
-    stage.until("acknowledged by another", PATIENCE, goes_on).await?;
+    stage.until("the third replica to send ACKs", PATIENCE, goes_on).await?;
     let pause_ms = since.elapsed().as_millis();
     let times = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
                  WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_no_times'";
     let alone = stage.value(0, times).await?;
-    ensure!(alone == "0", "commits waited for nobody, {alone} times");
+    ensure!(alone == "0", "semi-sync fell back to asynchronous replication {alone} times");
     let active = stage.value(other, "SELECT @@GLOBAL.rpl_semi_sync_replica_enabled").await?;
-    ensure!(active == "1", "server {other} does not acknowledge");
-    ensure!(stage.records().await?.is_empty(), "a needless failover");
+    ensure!(active == "1", "semi-sync is not enabled on server {other}");
+    ensure!(stage.records().await?.is_empty(), "an unnecessary failover started");
     for index in ackers {
         stage.server_mut(index).thaw()?;
     }
     sleep(Duration::from_secs(3)).await;
     let report = stage.judge(Expect { failovers: NONE, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("server {other} acknowledged after {pause_ms} ms")))
+    Ok(report.noting(format!("server {other} sent ACKs after {pause_ms} ms")))
 }
 
 /// Kills both servers in the primary's zone. Servers 0 and 1 share a zone, and servers 2 and 3 each have their own.
@@ -160,7 +160,7 @@ async fn zone_lost(name: String) -> anyhow::Result<Report> {
         let counted = stage.status().await?["semiSync"]["ackers"].as_array().map_or(0, Vec::len);
         Ok(counted == 2 && acking(stage).await? == [2, 3])
     };
-    stage.until("acknowledged by other zones alone", PATIENCE, away).await?;
+    stage.until("semi-sync replicas in other zones only", PATIENCE, away).await?;
     stage.ready().await?;
     stage.strike("kill a zone");
     for index in [0, 1] {

@@ -34,25 +34,25 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F44-ddl",
             180,
-            "an ALTER TABLE of seconds: no failover; the primary dies in the middle of it: nobody has any of it",
+            "a slow ALTER TABLE causes no failover; the primary dies during it: no server has the change",
             altering,
         ),
         scenario(
             "F44-ddl-applied",
             180,
-            "the primary dies right after an ALTER TABLE, which the replicas take seconds for: it is waited for",
+            "the primary dies just after a slow ALTER TABLE: the failover waits until it is applied",
             |name| applied(name, DDL, COLUMNS),
         ),
         scenario(
             "F44-big",
             180,
-            "the primary dies while a replica has received half of a large transaction: nobody waits for the rest",
+            "the primary dies when a replica has part of a large transaction: the failover does not wait for the rest",
             halfway,
         ),
         scenario(
             "F44-big-applied",
             180,
-            "the primary dies right after a large transaction, which the replicas take seconds for: it is waited for",
+            "the primary dies just after a large transaction: the failover waits until it is applied",
             |name| applied(name, BIG, ROWS),
         ),
     ]
@@ -69,7 +69,7 @@ async fn large(name: &str) -> anyhow::Result<Stage> {
     let rows = (1_u32 << DOUBLINGS).to_string();
     for index in [1, 2] {
         let there = async |stage: &Stage| Ok(stage.server(index).value(ROWS).await? == rows);
-        stage.until("filled", PATIENCE, there).await?;
+        stage.until("the replica to have the large table", PATIENCE, there).await?;
     }
     stage.ready().await?;
     Ok(stage)
@@ -88,10 +88,10 @@ async fn altering(name: String) -> anyhow::Result<Report> {
     stage.quiet(1).await?;
     stage.writes_go_on().await?;
     let runs = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'ALTER TABLE app.big%'";
-    ensure!(stage.server(0).value(runs).await? == "1" && !told.is_finished(), "it was done too soon");
+    ensure!(stage.server(0).value(runs).await? == "1" && !told.is_finished(), "the ALTER TABLE finished too early");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
-    ensure!(!told.await?, "it was acknowledged");
+    ensure!(!told.await?, "the statement was confirmed to the client");
     stage.failed_over(0, PATIENCE).await?;
     stage.bring_back(0).await?;
     for index in 0..3 {
@@ -107,7 +107,7 @@ async fn applied(name: String, statement: &'static str, shows: &'static str) -> 
     let mut stage = large(&name).await?;
     let before = stage.server(0).value(shows).await?;
     let began = Instant::now();
-    ensure!(begin(&stage, statement).await?.await?, "it failed");
+    ensure!(begin(&stage, statement).await?.await?, "the statement failed");
     let took_ms = began.elapsed().as_millis();
     stage.strike("kill");
     stage.server_mut(0).crash()?;
@@ -117,12 +117,12 @@ async fn applied(name: String, statement: &'static str, shows: &'static str) -> 
     stage.failed_over(0, PATIENCE).await?;
     let primary = stage.primary().await?;
     let after = stage.server(primary).value(shows).await?;
-    ensure!(after != before, "the new primary lacks what was acknowledged: {after}");
-    let record = stage.records().await?.pop().context("no record")?;
+    ensure!(after != before, "the new primary lacks the confirmed statement: {after}");
+    let record = stage.records().await?.pop().context("no MysqlFailover exists")?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
     Ok(report.noting(format!(
-        "it took the primary {took_ms} ms; chosen after {} ms, writable after {} ms",
+        "the statement took {took_ms} ms; chosen after {} ms, writable after {} ms",
         record["timings"]["chosen"], record["timings"]["writable"]
     )))
 }
@@ -141,22 +141,25 @@ async fn halfway(name: String) -> anyhow::Result<Report> {
     let told = begin(&stage, BIG).await?;
     let began = Instant::now();
     while received().await? < base + PART {
-        ensure!(began.elapsed() < PATIENCE, "nothing of it arrives");
+        ensure!(began.elapsed() < PATIENCE, "the large transaction does not reach the replica");
         sleep(Duration::from_millis(2)).await;
     }
     stage.strike("kill");
     stage.server_mut(0).crash()?;
-    ensure!(!told.await?, "it was acknowledged");
+    ensure!(!told.await?, "the statement was confirmed to the client");
     let part = (received().await? - base) / 1_000_000;
     stage.failed_over(0, PATIENCE).await?;
     let after = stage.server(stage.primary().await?).value(ROWS).await?;
-    ensure!(after == before, "the new primary has {after} rows, {before} before: it had all of it");
+    ensure!(
+        after == before,
+        "the whole transaction was replicated: the new primary has {after} rows instead of {before}"
+    );
     stage.host(0).lose(0)?;
     stage.bring_back(0).await?;
     let old = stage.server(0).addr().clone();
     let kept = async |stage: &Stage| Ok(quarantined(&stage.status().await?, &old));
-    stage.until("quarantined with what only it has", PATIENCE, kept).await?;
+    stage.until("the old primary to be quarantined", PATIENCE, kept).await?;
     let report = stage.judge(Expect::default()).await?;
     Ok(report
-        .noting(format!("a replica had received {part} MB of it; the old primary has all of it, and is quarantined")))
+        .noting(format!("a replica received {part} MB; the old primary has the whole transaction and is quarantined")))
 }

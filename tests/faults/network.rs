@@ -28,31 +28,43 @@ const SLOW_KBIT: u32 = 800;
 const SLOW_MS: f64 = 40.0;
 
 pub fn scenarios() -> Vec<Scenario> {
-    let one_way = "the primary can send and not receive: its commits cannot be acknowledged";
+    let one_way = "the primary can send but not receive, so its commits get no ACK";
     vec![
         scenario("F05", 90, "the primary's link is cut both ways", |name| cut_off(name, Setup::default(), Cut::Both)),
         scenario("F06", 90, one_way, |name| cut_off(name, Setup::default(), Cut::Inbound)),
         scenario("F06-out", 90, "the primary can receive and not send", |name| {
             cut_off(name, Setup::default(), Cut::Outbound)
         }),
-        scenario("F07", 90, "no operator reaches the primary, the replicas do: no failover", unreachable),
+        scenario("F07", 90, "the replicas reach the primary, but no operator does: no failover", unreachable),
         scenario(
             "F08",
             120,
-            "leader and primary on one side, ackers and standby on the other: whoever leads promotes, and only who sees the ackers",
+            "leader and primary are cut off from replicas and standby: promotion only after the standby takes over",
             sides,
         ),
-        scenario("F09", 90, "primary and one of two ackers on an island: no failover, writes go on there", island),
-        scenario("F10", 120, "W=2 of 4 ackers, the primary is left with one: failover", |name| split(name, &[0, 1])),
+        scenario(
+            "F09",
+            90,
+            "the primary and one of two semi-sync replicas are isolated: no failover, and writes continue",
+            island,
+        ),
+        scenario("F10", 120, "W=2 of 4 semi-sync replicas, and the primary reaches only one: failover", |name| {
+            split(name, &[0, 1])
+        }),
         scenario(
             "F10-refused",
             120,
-            "W=2 of 4 ackers, the primary is left with two: no failover, writes go on",
+            "W=2 of 4 semi-sync replicas, and the primary reaches only two: no failover, and writes continue",
             |name| split(name, &[0, 1, 2]),
         ),
         scenario("F42", 180, "the primary's link is 2 s up, 2 s down for a minute: at most one failover", flapping),
         scenario("F55-loss", 120, "5 % of the packets from and to the primary are lost, for 45 s: no failover", lossy),
-        scenario("F55-slow", 120, "the primary sends 800 kbit/s at most, for 45 s: no failover, writes go on", slow),
+        scenario(
+            "F55-slow",
+            120,
+            "the primary's link is limited to 800 kbit/s for 45 s: no failover, and writes continue",
+            slow,
+        ),
     ]
 }
 
@@ -63,7 +75,7 @@ async fn unreachable(name: String) -> anyhow::Result<Report> {
         pod.host.part(&stage.ips(&[0]), Cut::Both)?;
     }
     let told = async |stage: &Stage| Ok(stage.shows("UnreachablePrimary").await?);
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("the analysis UnreachablePrimary", PATIENCE, told).await?;
     stage.quiet(8).await?;
     stage.writes_go_on().await?;
     stage.heal()?;
@@ -92,7 +104,7 @@ async fn sides(name: String) -> anyhow::Result<Report> {
     stage.heal()?;
     let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
     Ok(report.noting(format!(
-        "6 s without a failover are part of the pause; done {took_ms} ms after the leader was cut off"
+        "the pause includes 6 s without a failover; finished {took_ms} ms after the leader was cut off"
     )))
 }
 
@@ -101,11 +113,11 @@ async fn island(name: String) -> anyhow::Result<Report> {
     stage.strike("part");
     stage.part(&[0, 1], &[2], true)?;
     let told = async |stage: &Stage| Ok(stage.condition("FailoverReady").await?.0 != "True");
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("FailoverReady to report the partition", PATIENCE, told).await?;
     stage.unpromoted(8).await?;
     stage.writes_go_on().await?;
     let (_, reason, _) = stage.condition("FailoverReady").await?;
-    ensure!(told_ms <= 5000, "FailoverReady False after {told_ms} ms only");
+    ensure!(told_ms <= 5000, "FailoverReady took {told_ms} ms to become False");
     stage.heal()?;
     stage.ready().await?;
     let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
@@ -156,10 +168,10 @@ async fn lossy(name: String) -> anyhow::Result<Report> {
 
 /// Returns the latencies of the confirmed inserts since the fault, in milliseconds.
 fn took(stage: &Stage) -> anyhow::Result<Sample> {
-    let history = stage.writers.as_ref().context("nobody writes here")?.history();
+    let history = stage.writers.as_ref().context("the scenario has no writers")?.history();
     let told = |one: &&Attempt| one.outcome == Outcome::Acknowledged && one.start_us >= stage.since.0;
     let all = history.attempts.iter().filter(told).map(|one| ms(one.end_us - one.start_us));
-    Sample::of(all).context("nothing was acknowledged")
+    Sample::of(all).context("no write was confirmed")
 }
 
 async fn slow(name: String) -> anyhow::Result<Report> {
@@ -169,9 +181,9 @@ async fn slow(name: String) -> anyhow::Result<Report> {
     stage.quiet(45).await?;
     stage.writes_go_on().await?;
     let Sample { median, max, .. } = took(&stage)?;
-    ensure!(median > SLOW_MS, "the link is not slow: half of the rows took {median:.0} ms at most");
+    ensure!(median > SLOW_MS, "the link is not slow: the median insert took {median:.0} ms");
     stage.heal()?;
     stage.ready().await?;
     let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("a row took {median:.0} ms in the median, at most {max:.0} ms")))
+    Ok(report.noting(format!("insert latency: median {median:.0} ms, maximum {max:.0} ms")))
 }

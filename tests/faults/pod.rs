@@ -129,7 +129,7 @@ impl Pod {
     }
 
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        Ok(self.operator().as_mut().expect("it was started").signal(signal)?)
+        Ok(self.operator().as_mut().expect("the operator process was started").signal(signal)?)
     }
 
     /// Kills the process and disables restarts.

@@ -61,15 +61,15 @@ pub enum At {
 pub const EFFECTS: [(&str, At); 54] = [
     ("Begin", At::In(Play::Dead)),
     ("TakeOver", At::In(Play::TakeOver)),
-    ("Refuse", At::Never("it answers a request of a person, of which nobody has begun anything")),
+    ("Refuse", At::Never("rejects a user's request before any action has started")),
     ("Checked", At::In(Play::Switchover)),
-    ("Report", At::Never("it tells of an operation, which the next leader carries on with")),
+    ("Report", At::Never("reports the progress of an operation, which the next leader resumes")),
     ("StartJob", At::In(Play::Job)),
     ("Leave", At::In(Play::Job)),
     ("Withdraw", At::In(Play::Dead)),
     ("Route", At::In(Play::Dead)),
     ("Members", At::In(Play::Rejoin)),
-    ("Save:Pending", At::Never("Begin writes that; the next write is of a later phase")),
+    ("Save:Pending", At::Never("Begin persists this phase, and the next write has a later one")),
     ("Save:Fencing", At::In(Play::Blocked)),
     ("Save:Choosing", At::In(Play::Short)),
     ("Save:Promoting", At::In(Play::Dead)),
@@ -78,7 +78,7 @@ pub const EFFECTS: [(&str, At); 54] = [
     ("Save:Succeeded", At::In(Play::Dead)),
     ("Save:Failed", At::In(Play::Back)),
     ("Save:Refused", At::In(Play::Errant)),
-    ("Look", At::Never("it reads, and changes nothing")),
+    ("Look", At::Never("a probe changes nothing")),
     ("StartReplication", At::NotAsked),
     ("StopReplication", At::NotAsked),
     ("SkipTransaction", At::NotAsked),
@@ -231,7 +231,7 @@ mod tests {
     fn passed(method: &str) -> Vec<&'static str> {
         let body = WORLD.split(&format!("async fn {method}(")).nth(1).unwrap_or_default();
         let body = body.split("\n    }\n").next().unwrap_or_default();
-        assert!(body.contains("passing("), "{method} passes no point");
+        assert!(body.contains("passing("), "{method} has no failpoint");
         body.split('"')
             .skip(1)
             .step_by(2)
@@ -251,9 +251,9 @@ mod tests {
             }
         }
         let listed: BTreeSet<String> = EFFECTS.iter().map(|(name, _)| (*name).to_owned()).collect();
-        assert_eq!(listed.len(), EFFECTS.len(), "one is listed twice");
+        assert_eq!(listed.len(), EFFECTS.len(), "an effect is listed twice");
         let missing: Vec<_> = effects.symmetric_difference(&listed).collect();
-        assert!(missing.is_empty(), "effects without a place in the list, or places without an effect: {missing:?}");
+        assert!(missing.is_empty(), "effects that are not in EFFECTS, or entries without an effect: {missing:?}");
     }
 
     #[test]
@@ -278,7 +278,10 @@ mod tests {
         for (effect, at) in EFFECTS {
             let name = effect.strip_prefix("Save:").map(|phase| format!("Phase::{phase}"));
             let name = name.unwrap_or_else(|| format!("Action::{effect}"));
-            assert!(!matches!(at, At::NotAsked) || !names(&name), "{effect} is asked for, and has no play");
+            assert!(
+                !matches!(at, At::NotAsked) || !names(&name),
+                "the failover code uses {effect}, but no scenario covers it"
+            );
             assert!(!matches!(at, At::Never("")), "{effect}: no reason");
         }
     }

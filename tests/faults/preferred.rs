@@ -15,13 +15,13 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F25-preferred",
             90,
-            "the preferred replica lacks what the other one has: it gets that from there, and is promoted",
+            "the preferred replica is behind: it catches up from the other replica and is promoted",
             |name| catches_up(name, "SELECT IF(@@server_id = 3, 'prefer', 'neutral')"),
         ),
         scenario(
             "F25-must-not",
             90,
-            "the replica that has everything must not become the primary: the other one gets it from there, and is promoted",
+            "the most advanced replica has the rule MustNot: the other one catches up from it and is promoted",
             |name| catches_up(name, "SELECT IF(@@server_id = 2, 'must_not', 'neutral')"),
         ),
     ]
@@ -37,7 +37,7 @@ async fn catches_up(name: String, rule: &'static str) -> anyhow::Result<Report> 
     stage.writes_go_on().await?;
     let all = stage.value(1, "SELECT @@gtid_executed").await?;
     let lacks = stage.value(2, &format!("SELECT GTID_SUBTRACT('{all}', @@gtid_executed)")).await?;
-    ensure!(!lacks.is_empty(), "it lacks nothing");
+    ensure!(!lacks.is_empty(), "the candidate is not behind");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
@@ -45,5 +45,5 @@ async fn catches_up(name: String, rule: &'static str) -> anyhow::Result<Report> 
     ensure!(promoted == 2, "server {promoted} was promoted");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("it lacked {lacks}")))
+    Ok(report.noting(format!("the candidate lacked {lacks}")))
 }

@@ -26,31 +26,38 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("F01", 90, "SIGKILL of the primary, 8 writers: the old one rejoins or is quarantined", |name| {
             killed(name, Setup::default())
         }),
-        scenario("F01-idle", 90, "the same, nobody writes", |name| {
+        scenario("F01-idle", 90, "like F01, without writers", |name| {
             killed(name, Setup { writers: 0, ..Setup::default() })
         }),
-        scenario("F01-64", 90, "the same, 64 writers", |name| killed(name, Setup { writers: 64, ..Setup::default() })),
-        scenario("F01-5.6", 90, "the same, MySQL 5.6.24, asynchronous", move |name| killed(name, old(Series::Mysql56))),
-        scenario("F01-kept", 90, "the same, semi-sync is set and kept by Baton", |name| killed(name, kept(2))),
-        scenario("F01-mariadb", 90, "the same, MariaDB 10.11, asynchronous", move |name| {
+        scenario("F01-64", 90, "like F01, with 64 writers", |name| {
+            killed(name, Setup { writers: 64, ..Setup::default() })
+        }),
+        scenario("F01-5.6", 90, "like F01, MySQL 5.6.24, asynchronous", move |name| killed(name, old(Series::Mysql56))),
+        scenario("F01-kept", 90, "like F01, and Baton manages semi-sync", |name| killed(name, kept(2))),
+        scenario("F01-mariadb", 90, "like F01, MariaDB 10.11, asynchronous", move |name| {
             killed(name, old(Series::MariaDb1011))
         }),
-        scenario("F01-mariadb-kept", 90, "the same, MariaDB 10.11, semi-sync is set and kept by Baton", |name| {
+        scenario("F01-mariadb-kept", 90, "like F01, MariaDB 10.11, and Baton manages semi-sync", |name| {
             killed(name, Setup { series: Series::MariaDb1011, ..kept(2) })
         }),
-        scenario("F01-asked", 90, "the same, queries alone tell rules and zones: one server is left by them", asked),
-        scenario("F02", 120, "SIGKILL of the new primary right after the failover: a second one", twice),
+        scenario(
+            "F01-asked",
+            90,
+            "like F01, with promotion rules and zones from queries that permit only one server",
+            asked,
+        ),
+        scenario("F02", 120, "SIGKILL of the new primary just after the failover: a second failover", twice),
         scenario(
             "F02-found",
             150,
-            "only the first primary is named: it is replaced, both operators start anew, then the new primary dies",
+            "the spec lists only the first primary; it is replaced, both operators restart, then the new primary dies",
             found,
         ),
         scenario("F03", 120, "the primary hangs and wakes up after the failover: fenced within 1 s", |name| {
             woken(name, Setup::default())
         }),
-        scenario("F03-5.6", 120, "the same, MySQL 5.6.24, asynchronous", move |name| woken(name, old(Series::Mysql56))),
-        scenario("F03-mariadb", 120, "the same, MariaDB 10.11 with semi-sync, where commits wait", |name| {
+        scenario("F03-5.6", 120, "like F03, MySQL 5.6.24, asynchronous", move |name| woken(name, old(Series::Mysql56))),
+        scenario("F03-mariadb", 120, "like F03, MariaDB 10.11 with semi-sync, so that commits wait", |name| {
             // A stopping MariaDB receiver contacts its source and waits this long if the source hangs. The default is 5
             // s.
             let more = vec!["--max-connections=500", "--rpl-semi-sync-slave-kill-conn-timeout=1"];
@@ -61,7 +68,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("F05-5.6", 90, "the primary's link is cut, MySQL 5.6.24, asynchronous", move |name| {
             cut_off(name, old(Series::Mysql56), Cut::Both)
         }),
-        scenario("F05-mariadb", 90, "the same, MariaDB 10.11, asynchronous", move |name| {
+        scenario("F05-mariadb", 90, "the primary's link is cut, MariaDB 10.11, asynchronous", move |name| {
             cut_off(name, old(Series::MariaDb1011), Cut::Both)
         }),
     ]
@@ -114,7 +121,7 @@ async fn twice(name: String) -> anyhow::Result<Report> {
 async fn found(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { replicas: 3, named: 1, ..Setup::default() }).await?;
     let all = async |stage: &Stage| Ok(stage.status().await?["servers"].as_array().is_some_and(|all| all.len() == 4));
-    stage.until("all servers were found", PATIENCE, all).await?;
+    stage.until("all servers to be discovered", PATIENCE, all).await?;
     stage.ready().await?;
     stage.strike("kill");
     stage.server_mut(0).crash()?;
@@ -126,7 +133,7 @@ async fn found(name: String) -> anyhow::Result<Report> {
         pod.signal(Signal::Kill)?;
     }
     let anew = async |stage: &Stage| leader(stage).await.map(|now| now.is_some() && now != before);
-    stage.until("somebody leads anew", PATIENCE, anew).await?;
+    stage.until("a restarted operator to acquire the Lease", PATIENCE, anew).await?;
     stage.writes_go_on().await?;
     stage.server_mut(second).crash()?;
     stage.failed_over(second, PATIENCE).await?;
@@ -145,7 +152,7 @@ async fn woken(name: String, setup: Setup) -> anyhow::Result<Report> {
     stage.server_mut(0).thaw()?;
     let thawed = Instant::now();
     let fenced = async |stage: &Stage| Ok(!is_writable(stage.server(0)).await?);
-    stage.until("fenced", PATIENCE, fenced).await?;
+    stage.until("the old primary to be fenced", PATIENCE, fenced).await?;
     let fenced_ms = thawed.elapsed().as_millis();
     ensure!(fenced_ms <= 1000, "fenced {fenced_ms} ms after it woke up");
     let report = stage.judge(Expect { lossy, ..Expect::default() }).await?;

@@ -20,47 +20,57 @@ const NONE: (usize, usize) = (0, 0);
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
-        scenario("F22", 90, "the relay log of one acker is broken: the other, which has as much, is promoted", corrupt),
+        scenario(
+            "F22",
+            90,
+            "one semi-sync replica has a corrupt relay log: another with the same transactions is promoted",
+            corrupt,
+        ),
         scenario(
             "F22-none",
             120,
-            "the relay logs of all that have everything are broken: nobody is promoted, and the transactions are named",
+            "all most advanced replicas have corrupt relay logs: refused, and the message lists the GTIDs",
             all_corrupt,
         ),
         scenario(
             "F22-accepted",
             150,
-            "the same, and the owner accepts the loss then: the sound one is promoted, and what is lost is named",
+            "like F22-none, then failover.dataLoss: Accept: the intact replica is promoted, and lost GTIDs are listed",
             accepted,
         ),
-        scenario("F23", 120, "every applier has a backlog of 10 s: it is applied before anybody writes", backlog),
-        scenario("F24", 90, "a replica that is behind and stuck cannot win: nobody waits for it", laggard),
+        scenario("F23", 120, "every applier has a backlog of 10 s: it is applied before clients can write", backlog),
+        scenario("F24", 90, "one replica is behind and stuck: the failover does not wait for it", laggard),
         scenario(
             "F25",
             90,
-            "one executed more, the other received more: the one that received more wins",
+            "one replica executed more, the other received more: the one that received more is promoted",
             received_more,
         ),
-        scenario("F26", 90, "each replica has a transaction of its own: nobody is promoted", incomparable),
-        scenario("F27", 90, "one replica has a transaction of its own: told before, the other is promoted", errant),
+        scenario("F26", 90, "each replica has an errant transaction: no promotion", incomparable),
+        scenario("F27", 90, "one replica has an errant transaction: it is reported, and another is promoted", errant),
         scenario(
             "F27-mariadb",
             120,
-            "the same, MariaDB 10.11, and what that one acknowledged waits to be applied: another is promoted",
+            "like F27, MariaDB 10.11, and that replica has not applied its relay log: another is promoted",
             errant_mariadb,
         ),
         scenario(
             "F28",
             90,
-            "a replica needs binary logs that are purged: the failover goes on, the replica is listed",
+            "a replica needs purged binary logs: the failover succeeds and lists it in lostReplicas",
             purged,
         ),
-        scenario("F29", 90, "a replica was reset: it is not behind, it is no candidate", reset),
-        scenario("F29-wiped", 120, "a replica comes back with an empty data directory: told, and no candidate", wiped),
+        scenario("F29", 90, "a replica's GTIDs were reset: it is not a candidate", reset),
+        scenario(
+            "F29-wiped",
+            120,
+            "a replica restarts with an empty data directory: it is reported and is not a candidate",
+            wiped,
+        ),
         scenario(
             "F29-wiped-dead",
             120,
-            "an acker loses its data directory while the primary dies: nobody is promoted until the primary is back",
+            "a semi-sync replica loses its data while the primary dies: no promotion, and the primary returns",
             wiped_with_primary,
         ),
     ]
@@ -92,7 +102,7 @@ async fn corrupt(name: String) -> anyhow::Result<Report> {
     break_relay_log(&stage, 1).await?;
     die(&mut stage).await?;
     stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? != 1, "the one with the broken relay log was promoted");
+    ensure!(stage.primary().await? != 1, "the replica with the corrupt relay log was promoted");
     stage.host(0).heal()?;
     stage.bring_back(0).await?;
     stage.judge(Expect { down: vec![1], ..Expect::default() }).await
@@ -115,7 +125,7 @@ async fn refused(name: &str) -> anyhow::Result<(Stage, String, u128)> {
     }
     die(&mut stage).await?;
     let refused = async |stage: &Stage| Ok(stage.records().await?.last().is_some_and(|one| one["phase"] == "Refused"));
-    let told_ms = stage.until("refused", PATIENCE, refused).await?;
+    let told_ms = stage.until("the failover to be refused", PATIENCE, refused).await?;
     stage.unpromoted(5).await?;
     // Also subtract the executed set. The intact replica may since have fetched transactions that another replica had
     // applied before its relay log was corrupted.
@@ -123,7 +133,7 @@ async fn refused(name: &str) -> anyhow::Result<(Stage, String, u128)> {
     let (all, sound) = (stage.server(1).value(received).await?, stage.server(3).value(received).await?);
     let missing = format!("SELECT GTID_SUBTRACT(GTID_SUBTRACT('{all}', '{sound}'), @@gtid_executed)");
     let missing = stage.server(3).value(&missing).await?;
-    ensure!(!missing.is_empty(), "the sound one lacks nothing");
+    ensure!(!missing.is_empty(), "the intact replica lacks no transactions");
     Ok((stage, missing, told_ms))
 }
 
@@ -133,11 +143,11 @@ async fn all_corrupt(name: String) -> anyhow::Result<Report> {
     let (mut stage, missing, told_ms) = refused(&name).await?;
     let record = stage.records().await?.pop().unwrap_or_default();
     let (message, candidates) = (record["message"].to_string(), record["candidates"].to_string());
-    ensure!(message.contains(&format!(": {missing}\"")), "{missing} are not named: {message}");
+    ensure!(message.contains(&format!(": {missing}\"")), "the message does not list {missing}: {message}");
     // A replica is rejected either during candidate selection or after it was chosen.
     let reasons = ["the applier thread stopped with error", "the applier stopped with error"];
     let broken: usize = reasons.into_iter().map(|reason| candidates.matches(reason).count()).sum();
-    ensure!(broken == 2, "not told which are broken: {candidates}");
+    ensure!(broken == 2, "expected two candidates with an applier error: {candidates}");
     let (status, reason, _) = stage.condition("FailoverReady").await?;
     ensure!(status == "False", "FailoverReady is {status}: {reason}");
     stage.heal()?;
@@ -164,15 +174,15 @@ async fn accepted(name: String) -> anyhow::Result<Report> {
     stage.failed_over(0, PATIENCE).await?;
     ensure!(stage.primary().await? == 3, "a server with a broken relay log was promoted");
     let lost = stage.records().await?.pop().unwrap_or_default()["lost"].to_string();
-    ensure!(lost.contains(&missing), "{missing} are lost, and the record says {lost}");
+    ensure!(lost.contains(&missing), "{missing} are lost, but status.lost is {lost}");
     stage.heal()?;
     stage.bring_back(0).await?;
     let old = stage.server(0).addr().clone();
     let kept = async |stage: &Stage| Ok(quarantined(&stage.status().await?, &old));
-    stage.until("quarantined with what was lost", PATIENCE, kept).await?;
+    stage.until("the old primary to be quarantined", PATIENCE, kept).await?;
     let report = stage.judge(Expect { down: vec![1, 2], lossy: true, waits: true, ..Expect::default() }).await?;
     ensure!(report.lost > 0, "nothing was lost");
-    Ok(report.noting(format!("the record says lost {lost}; the old primary has it, and is quarantined")))
+    Ok(report.noting(format!("status.lost is {lost}; the old primary has those transactions and is quarantined")))
 }
 
 async fn backlog(name: String) -> anyhow::Result<Report> {
@@ -196,7 +206,7 @@ async fn laggard(name: String) -> anyhow::Result<Report> {
     stage.sql(3, &["STOP REPLICA IO_THREAD"]).await?;
     stage.writes_go_on().await?;
     die(&mut stage).await?;
-    stage.until("writing again", PATIENCE, async |stage| Ok(stage.primary().await? != 0)).await?;
+    stage.until("a new primary", PATIENCE, async |stage| Ok(stage.primary().await? != 0)).await?;
     stage.writes_go_on().await?;
     drop(session);
     stage.failed_over(0, PATIENCE).await?;
@@ -212,7 +222,7 @@ async fn received_more(name: String) -> anyhow::Result<Report> {
     stage.writes_go_on().await?;
     die(&mut stage).await?;
     stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? == 1, "the one that received less was promoted");
+    ensure!(stage.primary().await? == 1, "the replica that received less was promoted");
     stage.bring_back(0).await?;
     stage.judge(Expect::default()).await
 }
@@ -229,7 +239,7 @@ async fn incomparable(name: String) -> anyhow::Result<Report> {
         stray(&stage, index).await?;
     }
     let told = async |stage: &Stage| Ok(stage.condition("FailoverReady").await?.0 != "True");
-    stage.until("told", PATIENCE, told).await?;
+    stage.until("FailoverReady to report the errant transactions", PATIENCE, told).await?;
     let (_, reason, message) = stage.condition("FailoverReady").await?;
     die(&mut stage).await?;
     stage.unpromoted(5).await?;
@@ -243,10 +253,10 @@ async fn errant(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { replicas: 3, ..Setup::default() }).await?;
     stray(&stage, 1).await?;
     let told = async |stage: &Stage| Ok(stage.shows("ErrantTransactions").await?);
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("the analysis ErrantTransactions", PATIENCE, told).await?;
     die(&mut stage).await?;
     stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? != 1, "the one with a transaction of its own was promoted");
+    ensure!(stage.primary().await? != 1, "the replica with an errant transaction was promoted");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { down: vec![1], ..Expect::default() }).await?;
     Ok(report.noting(format!("ErrantTransactions after {told_ms} ms")))
@@ -265,10 +275,10 @@ async fn errant_mariadb(name: String) -> anyhow::Result<Report> {
     session.query_drop("SET SESSION gtid_seq_no = 1000000000").await?;
     session.query_drop("CREATE DATABASE stray1").await?;
     let told = async |stage: &Stage| Ok(stage.shows("ErrantTransactions").await?);
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("the analysis ErrantTransactions", PATIENCE, told).await?;
     die(&mut stage).await?;
-    stage.until("writing again", PATIENCE, async |stage| Ok(stage.primary().await? != 0)).await?;
-    ensure!(stage.primary().await? != 1, "the one with a transaction of its own was promoted");
+    stage.until("a new primary", PATIENCE, async |stage| Ok(stage.primary().await? != 0)).await?;
+    ensure!(stage.primary().await? != 1, "the replica with an errant transaction was promoted");
     stage.writes_go_on().await?;
     drop(lock);
     stage.failed_over(0, PATIENCE).await?;
@@ -294,7 +304,7 @@ async fn purged(name: String) -> anyhow::Result<Report> {
     ensure!(lost.contains(stage.server(3).addr().host()), "lost replicas are {lost}: {records:?}");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { down: vec![3], ..Expect::default() }).await?;
-    Ok(report.noting(format!("listed as lost; done after {took_ms} ms")))
+    Ok(report.noting(format!("listed in lostReplicas; finished after {took_ms} ms")))
 }
 
 async fn reset(name: String) -> anyhow::Result<Report> {
@@ -317,7 +327,7 @@ async fn wipe(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
     stage.server(index).run_beside(&["sh", "-c", &anew])?;
     stage.server_mut(index).restart().await?;
     let has = stage.server(index).value("SELECT @@gtid_executed").await?;
-    ensure!(has.is_empty(), "it is not new: {has}");
+    ensure!(has.is_empty(), "the wiped server still has transactions: {has}");
     Ok(())
 }
 
@@ -334,9 +344,9 @@ async fn wiped(name: String) -> anyhow::Result<Report> {
     let uuid = stage.server(1).value("SELECT @@server_uuid").await?;
     stage.server_mut(1).crash()?;
     wipe(&mut stage, 1).await?;
-    ensure!(stage.server(1).value("SELECT @@server_uuid").await? != uuid, "it has the UUID that it had");
+    ensure!(stage.server(1).value("SELECT @@server_uuid").await? != uuid, "the wiped server kept its server_uuid");
     let told = async |stage: &Stage| shown_empty(stage, 1).await;
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("the status to report the empty server", PATIENCE, told).await?;
     let (_, reason, message) = stage.condition("Replicating").await?;
     let addr = stage.server(1).addr().to_string();
     ensure!(reason == "NotReplicating" && message.contains(&addr), "{reason}: {message}");
@@ -349,7 +359,7 @@ async fn wiped(name: String) -> anyhow::Result<Report> {
     ensure!(stage.primary().await? != 1, "an empty server was promoted");
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { down: vec![1], ..Expect::default() }).await?;
-    Ok(report.noting(format!("told {told_ms} ms after it answered")))
+    Ok(report.noting(format!("reported {told_ms} ms after the restart")))
 }
 
 /// Wipes a semi-sync replica while the primary dies. Writes for which it sent an ACK since its last probe may have
@@ -361,12 +371,12 @@ async fn wiped_with_primary(name: String) -> anyhow::Result<Report> {
     stage.server_mut(1).crash()?;
     wipe(&mut stage, 1).await?;
     let told = async |stage: &Stage| shown_empty(stage, 1).await;
-    let told_ms = stage.until("told", PATIENCE, told).await?;
+    let told_ms = stage.until("the status to report the empty server", PATIENCE, told).await?;
     stage.unpromoted(8).await?;
     let (_, reason, message) = stage.condition("FailoverReady").await?;
     ensure!(reason == "CannotFence", "{reason}: {message}");
     stage.bring_back(0).await?;
     open_by_hand(&stage, 0).await?;
     let report = stage.judge(Expect { failovers: NONE, down: vec![1], waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("told {told_ms} ms after it answered: {}", message.replace('|', "/"))))
+    Ok(report.noting(format!("reported {told_ms} ms after the restart: {}", message.replace('|', "/"))))
 }

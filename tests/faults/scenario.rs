@@ -44,10 +44,10 @@ pub fn wants(wanted: &str, name: &str) -> bool {
 /// Runs the `wanted` scenarios in sequence, `times` times each, and prints the results. Panics if any run failed.
 pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize) {
     let chosen: Vec<_> = all.into_iter().filter(|scenario| wanted(&scenario.name)).collect();
-    assert!(!chosen.is_empty(), "no scenario is named so");
+    assert!(!chosen.is_empty(), "no scenario has the requested name");
     let mut pauses: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     println!(
-        "\n| scenario | verdict | longest pause of writes ms | rows acknowledged | lost | failovers | API writes+after the return+Events | took s, at most | expectation |"
+        "\n| scenario | result | longest write pause ms | rows confirmed | lost | failovers | API writes: before restart+after restart+Events | duration s, timeout | expectation |"
     );
     println!("| --- | --- | --- | --- | --- | --- | --- | --- | --- |");
     let mut failed = Vec::new();
@@ -58,7 +58,7 @@ pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize
         match result {
             Ok(Report { pause_ms, acknowledged, lost, failovers, writes, slow, note }) => {
                 let note = if note.is_empty() { note } else { format!(" ({note})") };
-                let verdict = if slow { "held, slow" } else { "held" };
+                let verdict = if slow { "passed, slow" } else { "passed" };
                 let Scenario { name, expects, .. } = scenario;
                 pauses.entry(name).or_default().push(pause_ms);
                 let Writes { failover, after, events } = writes;
@@ -74,11 +74,9 @@ pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize
     }
     for (name, pauses) in pauses.into_iter().filter(|(_, pauses)| pauses.len() > 1) {
         let Sample { count, median, p99, max, .. } = Sample::of(pauses).unwrap();
-        println!(
-            "\n{name}: longest pause of writes in {count} runs: p50 {median:.0} ms, p99 {p99:.0} ms, most {max:.0} ms"
-        );
+        println!("\n{name}: longest write pause in {count} runs: p50 {median:.0} ms, p99 {p99:.0} ms, max {max:.0} ms");
     }
-    println!("\n{} of {} held", chosen.len() * times - failed.len(), chosen.len() * times);
+    println!("\n{} of {} passed", chosen.len() * times - failed.len(), chosen.len() * times);
     assert!(failed.is_empty(), "failed: {}", failed.join("\n"));
 }
 
@@ -87,7 +85,7 @@ async fn tried(scenario: &Scenario, round: usize) -> anyhow::Result<Report> {
     let run = (scenario.run)(name);
     match timeout(scenario.budget, AssertUnwindSafe(run).catch_unwind()).await {
         Ok(Ok(ended)) => ended,
-        Ok(Err(panic)) => bail!("it panicked: {:?}", panic.downcast_ref::<String>()),
+        Ok(Err(panic)) => bail!("the scenario panicked: {:?}", panic.downcast_ref::<String>()),
         Err(_) => bail!("not finished within {} s", scenario.budget.as_secs()),
     }
 }

@@ -25,7 +25,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F43",
             90,
-            "no connection of the primary is left, and the standby starts anew: no failover",
+            "the primary reaches max_connections, and the standby operator restarts: no failover",
             saturated,
         ),
         scenario("F44", 90, "FLUSH TABLES WITH READ LOCK for 5 s: no failover", locked),
@@ -41,7 +41,7 @@ async fn saturated(name: String) -> anyhow::Result<Report> {
     while let Ok(Ok(session)) = timeout(Duration::from_secs(2), Conn::new(options(&addr, Account::App))).await {
         idle.push(session);
     }
-    ensure!(idle.len() > 50, "only {} connections were to be had", idle.len());
+    ensure!(idle.len() > 50, "only {} connections could be opened", idle.len());
     stage.pods[1].signal(Signal::Kill)?;
     stage.quiet(8).await?;
     let count = idle.len();
@@ -59,7 +59,7 @@ async fn locked(name: String) -> anyhow::Result<Report> {
     stage.quiet(5).await?;
     session.query_drop("UNLOCK TABLES").await?;
     let report = stage.judge(Expect { failovers: NONE, ..Expect::default() }).await?;
-    Ok(report.noting("5 s of lock are the pause"))
+    Ok(report.noting("the pause includes 5 s under the lock"))
 }
 
 async fn rotated(name: String) -> anyhow::Result<Report> {

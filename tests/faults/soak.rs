@@ -98,7 +98,7 @@ async fn noise(stage: &mut Stage, dice: &mut Dice) -> anyhow::Result<&'static st
             stage.heal()?;
         }
     }
-    Ok(["loss", "pauses of links", "restart of a replica", "operator cut off", "API server away"][kind as usize])
+    Ok(["packet loss", "link outages", "restart of a replica", "operator cut off", "API server outage"][kind as usize])
 }
 
 /// Runs a quiet interval and returns the number of API server writes in it, excluding Lease renewals.
@@ -122,7 +122,7 @@ async fn calm(stage: &mut Stage, memory: &mut Memory) -> anyhow::Result<usize> {
     let mut writes = stage.written();
     writes.retain(|one| one.at >= since);
     for one in &writes {
-        println!("  written while calm: {:?}", one.call);
+        println!("  API write in a quiet interval: {:?}", one.call);
     }
     Ok(writes.len())
 }
@@ -147,18 +147,18 @@ async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
             sample(&stage, &mut memory);
             let records = stage.records().await?;
             let logs = stage.logs();
-            ensure!(records.is_empty(), "a needless failover after {kind}: {}; {logs}", records[0]);
+            ensure!(records.is_empty(), "an unnecessary failover started after {kind}: {}; {logs}", records[0]);
         }
         let writes = calm(&mut stage, &mut memory).await?;
         (calm_writes, calms) = (calm_writes + writes, calms + 1);
-        println!("{:.0} s: {kinds:?}, {writes} writes while calm", started.elapsed().as_secs_f64());
+        println!("{:.0} s: {kinds:?}, {writes} API writes in the quiet interval", started.elapsed().as_secs_f64());
     }
     let minutes = started.elapsed().as_secs_f64() / 60.0;
     let operators = stage.pods.len();
     let report = stage.judge(Expect { failovers: (0, 0), ..Expect::default() }).await?;
     println!("soak of {minutes:.1} minutes: {kinds:?}");
     println!(
-        "needless failovers {}, acknowledged rows {}, lost {}, longest pause of writes {:.0} ms, {calm_writes} API writes in {calms} calm intervals of {} s",
+        "unnecessary failovers {}, confirmed rows {}, lost {}, longest write pause {:.0} ms, {calm_writes} API writes in {calms} quiet intervals of {} s",
         report.failovers,
         report.acknowledged,
         report.lost,
@@ -166,7 +166,7 @@ async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
         CALM.as_secs()
     );
     let grown = judge_memory(&memory, operators)?;
-    ensure!(calm_writes == 0, "{calm_writes} API writes while nothing happened");
+    ensure!(calm_writes == 0, "{calm_writes} API writes in quiet intervals");
     ensure!(grown.is_empty(), "memory grows: {}", grown.join(", "));
     Ok(())
 }
@@ -204,7 +204,7 @@ fn memory_growth_is_detected_in_every_operator() {
         |second: &Vec<u64>| Memory::from([((0, 1), flat.clone()), ((1, 3), second.clone()), ((1, 4), vec![1])]);
     assert!(judge_memory(&memory(&flat), 2).unwrap().is_empty());
     assert_eq!(judge_memory(&memory(&grows), 2).unwrap().len(), 1);
-    assert!(judge_memory(&memory(&flat), 3).is_err(), "one was never sampled");
+    assert!(judge_memory(&memory(&flat), 3).is_err(), "the third operator was never sampled");
 }
 
 #[test]

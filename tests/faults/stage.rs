@@ -279,9 +279,9 @@ impl Stage {
     /// Returns the pod that holds the Lease.
     pub async fn leader(&self) -> anyhow::Result<Arc<Pod>> {
         let lease = self.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
-        let holder = holder(&lease).context("nobody leads")?;
+        let holder = holder(&lease).context("the Lease has no holder")?;
         let name = |pod: &&Arc<Pod>| holder.starts_with(&format!("operator-{}_", pod.number));
-        Ok(Arc::clone(self.pods.iter().find(name).context("a stranger leads")?))
+        Ok(Arc::clone(self.pods.iter().find(name).context("the Lease's holder is not an operator of this test")?))
     }
 
     /// Returns the number of confirmed writes so far.
@@ -291,8 +291,8 @@ impl Stage {
 
     /// Checks that clients can write, by waiting for 50 more confirmed rows.
     pub async fn writes_go_on(&self) -> anyhow::Result<()> {
-        let writers = self.writers.as_ref().context("nobody writes here")?;
-        if writers.acknowledged(50, PATIENCE).await { Ok(()) } else { bail!("nobody can write; {}", self.logs()) }
+        let writers = self.writers.as_ref().context("the scenario has no writers")?;
+        if writers.acknowledged(50, PATIENCE).await { Ok(()) } else { bail!("clients cannot write; {}", self.logs()) }
     }
 
     /// Executes statements in order on a server. They are written for the newest MySQL and translated to the server's

@@ -31,30 +31,33 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F18",
             120,
-            "the primary's disk stalls (fsfreeze): replaced within 10 s, no commit under way acknowledged",
+            "the primary's disk stalls (fsfreeze): replaced within 10 s, and no waiting commit is confirmed",
             stalled,
         ),
         scenario(
             "F18-forced",
             120,
-            "the same with failover.stalledPrimary: DetectOnly: nothing is done until a person forces it; then clients can write within 3 s",
+            "like F18 with failover.stalledPrimary: DetectOnly: no failover until forced, then writable within 3 s",
             |name| forced(name, detect_only()),
         ),
-        scenario("F18-forced-async", 120, "the same, asynchronous", |name| {
+        scenario("F18-forced-async", 120, "like F18-forced, asynchronous", |name| {
             forced(name, Setup { acks: None, ..detect_only() })
         }),
         scenario(
             "F18-healed",
             120,
-            "the stalled disk is well again before the receivers of the replicas are stopped: no waiting commit is acknowledged that the new primary lacks",
+            "the stalled disk recovers before the receivers are stopped: no confirmed write is lost",
             |name| healed(name, "before:StopReceiver"),
         ),
-        scenario("F18-healed-chosen", 120, "the same right after the new primary was chosen", |name| {
+        scenario("F18-healed-chosen", 120, "the stalled disk recovers just after the new primary is chosen", |name| {
             healed(name, "after:Save:Promoting")
         }),
-        scenario("F18-healed-claimed", 120, "the same right before clients are let into the new primary", |name| {
-            healed(name, "before:Unfence")
-        }),
+        scenario(
+            "F18-healed-claimed",
+            120,
+            "the stalled disk recovers just before the new primary becomes writable",
+            |name| healed(name, "before:Unfence"),
+        ),
     ]
 }
 
@@ -124,11 +127,11 @@ impl Patient {
     async fn kept(all: Vec<Self>, stage: &Stage) -> anyhow::Result<usize> {
         let mut acknowledged = 0;
         for Self { row, answer } in all {
-            let told = timeout(PATIENCE, answer).await.context("a commit got no answer")??;
+            let told = timeout(PATIENCE, answer).await.context("a commit got no response")??;
             acknowledged += usize::from(told);
             let found = format!("SELECT COUNT(*) FROM app.writes WHERE run = 0 AND writer = {row}");
             let found = stage.server(stage.primary().await?).value(&found).await?;
-            ensure!(!told || found == "1", "a commit that waited was acknowledged, and the new primary lacks it");
+            ensure!(!told || found == "1", "the new primary lacks a waiting commit that was confirmed");
         }
         Ok(acknowledged)
     }
@@ -143,23 +146,23 @@ async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
     let frozen = Frozen::now(&stage, 0).await?;
     let patient = Patient::all(&stage).await?;
     let struck = async |stage: &Stage| Ok(stage.pods[leader].is_frozen());
-    stage.until(&format!("frozen {point}"), PATIENCE, struck).await?;
-    let record = stage.records().await?.pop().context("no record")?;
-    ensure!(record["timings"]["writable"].is_null(), "clients could write already: {record}");
-    ensure!(shows_stall(&record), "it was replaced for another reason: {}", record["evidence"]);
+    stage.until(&format!("the leader to freeze at failpoint {point}"), PATIENCE, struck).await?;
+    let record = stage.records().await?.pop().context("no MysqlFailover exists")?;
+    ensure!(record["timings"]["writable"].is_null(), "the new primary was already writable: {record}");
+    ensure!(shows_stall(&record), "the failover's evidence does not report hanging commits: {}", record["evidence"]);
     drop(frozen);
     sleep(Duration::from_millis(300)).await;
     stage.pods[leader].signal(Signal::Continue)?;
     stage.failed_over(0, PATIENCE).await?;
     let fenced = async |stage: &Stage| Ok(!is_writable(stage.server(0)).await?);
-    stage.until("fenced", Duration::from_secs(5), fenced).await?;
+    stage.until("the old primary to be fenced", Duration::from_secs(5), fenced).await?;
     let acknowledged = Patient::kept(patient, &stage).await?;
     let left = quarantined(&stage.status().await?, stage.server(0).addr());
     let report = stage.judge(Expect::default()).await?;
     let left = if left { "quarantined" } else { "not quarantined" };
     let phase = record["phase"].as_str().unwrap_or_default();
     Ok(report.noting(format!(
-        "well again in phase {phase}; of {PATIENT} commits that waited {acknowledged} were acknowledged; the old primary is {left}"
+        "the disk recovered in phase {phase}; {acknowledged} of {PATIENT} waiting commits were confirmed; the old primary is {left}"
     )))
 }
 
@@ -169,7 +172,7 @@ async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, setup).await?;
     let frozen = Frozen::now(&stage, 0).await?;
     let shown = async |stage: &Stage| stage.shows("StalledPrimary").await;
-    stage.until("seen to stall", PATIENCE, shown).await?;
+    stage.until("the analysis StalledPrimary", PATIENCE, shown).await?;
     stage.quiet(8).await?;
     stage.strike("force");
     stage.force("stalls", None).await?;
@@ -178,7 +181,7 @@ async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
     let record = stage.records().await?.pop().unwrap_or_default();
     let asked = |step: &Value| step["step"] == "SetReadOnly" && step["server"] == record["oldPrimary"];
     let steps = record["steps"].as_array().cloned().unwrap_or_default();
-    ensure!(!steps.iter().any(asked), "the old primary was asked to refuse writes: {steps:?}");
+    ensure!(!steps.iter().any(asked), "SetReadOnly ran on the stalled primary: {steps:?}");
     let reached = |what: &str| record["timings"][what].as_u64().unwrap_or(u64::MAX);
     let (fenced_ms, writable_ms) = (reached("fenced"), reached("writable"));
     ensure!(
@@ -186,5 +189,6 @@ async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
         "fenced after {fenced_ms} ms, writable after {writable_ms} ms"
     );
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("fenced after {fenced_ms} ms, writable after {writable_ms} ms; the stall is the pause")))
+    Ok(report
+        .noting(format!("fenced after {fenced_ms} ms, writable after {writable_ms} ms; the pause includes the stall")))
 }

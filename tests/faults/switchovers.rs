@@ -28,44 +28,38 @@ const TOLD: Duration = Duration::from_secs(30);
 pub fn scenarios() -> Vec<Scenario> {
     let old = |series| Setup { series, acks: None, ..Setup::default() };
     vec![
-        scenario("S01", 90, "a healthy primary hands over to the server that was asked for", |name| {
-            hands_over(name, Setup::default())
-        }),
-        scenario("S01-5.6", 90, "the same, MySQL 5.6.24, asynchronous", move |name| {
+        scenario("S01", 90, "switchover to the requested server", |name| hands_over(name, Setup::default())),
+        scenario("S01-5.6", 90, "like S01, MySQL 5.6.24, asynchronous", move |name| {
             hands_over(name, old(Series::Mysql56))
         }),
-        scenario("S01-mariadb", 90, "the same, MariaDB 10.11, asynchronous", move |name| {
+        scenario("S01-mariadb", 90, "like S01, MariaDB 10.11, asynchronous", move |name| {
             hands_over(name, old(Series::MariaDb1011))
         }),
-        scenario("S01-mariadb-acks", 90, "the same, MariaDB 10.11, semi-sync", |name| {
+        scenario("S01-mariadb-acks", 90, "like S01, MariaDB 10.11, semi-sync", |name| {
             hands_over(name, Setup { series: Series::MariaDb1011, ..Setup::default() })
         }),
-        scenario("S01-back", 90, "it hands over, and gets the part back", there_and_back),
-        scenario("S02", 90, "a statement of seconds would hold all writers up: refused, writes go on", |name| {
+        scenario("S01-back", 90, "switchover to a replica and back", there_and_back),
+        scenario("S02", 90, "a long-running statement would block all writers: refused, and writes continue", |name| {
             busy(name, false)
         }),
-        scenario("S02-late", 90, "the same, begun after the checks: given up after a second, writes go on", |name| {
-            busy(name, true)
-        }),
-        scenario("S03", 90, "nobody can take over in time: refused, writes go on", behind),
         scenario(
-            "S04",
-            120,
-            "the server that takes over dies when writes have stopped: the old primary goes on",
-            |name| dies(name, 2),
+            "S02-late",
+            90,
+            "like S02, but the statement starts after the checks: rolled back after 1 s",
+            |name| busy(name, true),
         ),
-        scenario("S04-old", 120, "the old primary dies when it has stopped writing: the other takes over", |name| {
+        scenario("S03", 90, "the target cannot catch up in time: refused, and writes continue", behind),
+        scenario("S04", 120, "the target dies after writes are blocked: rolled back", |name| dies(name, 2)),
+        scenario("S04-old", 120, "the old primary dies after writes are blocked: the target is promoted", |name| {
             dies(name, 0)
         }),
         scenario(
             "S36",
             120,
-            "the API server is lost when writes have stopped: the old primary accepts them again before the Lease is over",
+            "the API server is lost after writes are blocked: the old primary is writable before the Lease expires",
             |name| unheard(name, false),
         ),
-        scenario("S36-behind", 120, "the same, and the server that is to take over still lacks something", |name| {
-            unheard(name, true)
-        }),
+        scenario("S36-behind", 120, "like S36, and the target still lacks transactions", |name| unheard(name, true)),
     ]
 }
 
@@ -81,7 +75,8 @@ impl Stage {
     /// Waits for the MysqlSwitchover `name` to finish and returns its status.
     pub async fn handed_over(&self, name: &str) -> anyhow::Result<Value> {
         let status = async |stage: &Self| {
-            let found = stage.kubernetes.get("MysqlSwitchover", name).await?.context("it is gone")?;
+            let found =
+                stage.kubernetes.get("MysqlSwitchover", name).await?.context("the MysqlSwitchover does not exist")?;
             anyhow::Ok(found.data.get("status").cloned().unwrap_or_default())
         };
         let ends = ["Succeeded", "RolledBack", "Failed", "Refused"];
@@ -89,7 +84,7 @@ impl Stage {
             let status = status(stage).await?;
             Ok(ends.iter().any(|end| status["phase"] == *end))
         };
-        self.until(&format!("over, switchover {name}"), TOLD, ended).await?;
+        self.until(&format!("MysqlSwitchover {name} to finish"), TOLD, ended).await?;
         status(self).await
     }
 }
@@ -98,7 +93,7 @@ impl Stage {
 pub fn ended(status: &Value, phase: &str) -> anyhow::Result<()> {
     ensure!(status["phase"] == phase, "expected {phase}: {status}");
     let says = status["message"].as_str().is_some_and(|message| !message.is_empty());
-    ensure!(phase == "Succeeded" || says, "it does not say why: {status}");
+    ensure!(phase == "Succeeded" || says, "the MysqlSwitchover has no message: {status}");
     Ok(())
 }
 
@@ -108,10 +103,10 @@ async fn hands_over(name: String, setup: Setup) -> anyhow::Result<Report> {
     stage.hand_over("drill", 2).await?;
     let status = stage.handed_over("drill").await?;
     ended(&status, "Succeeded")?;
-    stage.until("shown as the primary", TOLD, async |stage| Ok(stage.primary().await? == 2)).await?;
-    let block_ms = status["writeBlockMs"].as_i64().context("it does not say how long nobody could write")?;
+    stage.until("the status to show the new primary", TOLD, async |stage| Ok(stage.primary().await? == 2)).await?;
+    let block_ms = status["writeBlockMs"].as_i64().context("the MysqlSwitchover has no writeBlockMs")?;
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("nobody could write for {block_ms} ms, as Baton tells")))
+    Ok(report.noting(format!("writeBlockMs is {block_ms}")))
 }
 
 async fn there_and_back(name: String) -> anyhow::Result<Report> {
@@ -149,12 +144,12 @@ async fn busy(name: String, late: bool) -> anyhow::Result<Report> {
         stage.hand_over("drill", 2).await?;
     }
     let status = stage.handed_over("drill").await?;
-    ensure!(!statement.is_finished(), "the statement was over before");
+    ensure!(!statement.is_finished(), "the long-running statement finished before the switchover");
     ended(&status, if late { "RolledBack" } else { "Refused" })?;
     statement.abort();
     let pause_ms = late.then_some(HELD_MS);
     let report = stage.judge(Expect { failovers: (0, 0), pause_ms, ..Expect::default() }).await?;
-    Ok(report.noting(format!("told: {}", status["message"].as_str().unwrap_or_default())))
+    Ok(report.noting(format!("message: {}", status["message"].as_str().unwrap_or_default())))
 }
 
 async fn behind(name: String) -> anyhow::Result<Report> {
@@ -168,7 +163,7 @@ async fn behind(name: String) -> anyhow::Result<Report> {
     ended(&status, "Refused")?;
     session.query_drop("UNLOCK TABLES").await?;
     let report = stage.judge(Expect { failovers: (0, 0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("told: {}", status["message"].as_str().unwrap_or_default())))
+    Ok(report.noting(format!("message: {}", status["message"].as_str().unwrap_or_default())))
 }
 
 /// Kills server `who` just after writes are blocked on the old primary. The target of the switchover is server 2.
@@ -209,7 +204,7 @@ async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     }
     frozen(&stage, leader, "after:BlockWrites").await?;
     lose_api(&stage)?;
-    ensure!(!is_writable(stage.server(0)).await?, "the old primary accepts writes: nothing has begun");
+    ensure!(!is_writable(stage.server(0)).await?, "the old primary is still writable after BlockWrites");
     stage.pods[leader].signal(Signal::Continue)?;
     let back_ms = given_back(&stage).await?;
     stage.writes_go_on().await?;
@@ -222,7 +217,7 @@ async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     ended(&stage.handed_over("again").await?, "Succeeded")?;
     let expect = Expect { pause_ms: Some(LEADER_MS), told_s: None, ..Expect::default() };
     let report = stage.judge(expect).await?;
-    Ok(report.noting(format!("it accepted writes again {back_ms} ms after the loss")))
+    Ok(report.noting(format!("writable again {back_ms} ms after the API server was lost")))
 }
 
 /// Observes the servers until the Lease expires, and returns the milliseconds until the old primary was writable again.
@@ -233,21 +228,21 @@ async fn given_back(stage: &Stage) -> anyhow::Result<u128> {
     while Timestamp::now() < over {
         for index in [1, 2] {
             let opened = matches!(is_writable(stage.server(index)).await, Ok(true));
-            ensure!(!opened, "server {index} accepts writes, and no record says so; {}", stage.logs());
+            ensure!(!opened, "server {index} is writable, but no promotion was persisted; {}", stage.logs());
         }
         if back_ms.is_none() && matches!(is_writable(stage.server(0)).await, Ok(true)) {
             back_ms = Some(lost.elapsed().as_millis());
         }
         sleep(Duration::from_millis(50)).await;
     }
-    back_ms.with_context(|| format!("the Lease is over, and the old primary still refuses writes; {}", stage.logs()))
+    back_ms.with_context(|| format!("the Lease has expired, and the old primary is still read-only; {}", stage.logs()))
 }
 
 /// Returns the time at which the Lease expires unless it is renewed.
 async fn lease_ends(stage: &Stage) -> anyhow::Result<Timestamp> {
     let lease = stage.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
     let spec = &lease.data["spec"];
-    let renewed: Timestamp = spec["renewTime"].as_str().context("nobody renewed the Lease")?.parse()?;
+    let renewed: Timestamp = spec["renewTime"].as_str().context("the Lease has no renewTime")?.parse()?;
     let seconds = spec["leaseDurationSeconds"].as_u64().context("the Lease has no duration")?;
     Ok(renewed + Duration::from_secs(seconds))
 }

@@ -27,21 +27,21 @@ enum Wrong {
 
 pub fn scenarios() -> Vec<Scenario> {
     let one = "the primary's certificate";
-    let (told, then) = ("no failover, and Ready says TlsMismatch", "then it dies, and is replaced");
+    let (told, then) = ("no failover, and Ready reports TlsMismatch", "then the primary dies and is replaced");
     vec![
-        scenario("F50-tls-expired", 120, &format!("{one} expires: {told}; {then}, by TLS as before"), |name| {
+        scenario("F50-tls-expired", 120, &format!("{one} expires: {told}; {then}, and TLS stays on"), |name| {
             primary(name, Wrong::Expired)
         }),
         scenario(
             "F50-tls-name",
             120,
-            &format!("{one} is for another name: {told}; {then}, by TLS as before"),
+            &format!("{one} is for another name: {told}; {then}, and TLS stays on"),
             |name| primary(name, Wrong::Name),
         ),
         scenario(
             "F50-tls-all",
             120,
-            "the certificates of all servers expire, then the primary dies: nobody is promoted unseen; with new ones it is replaced",
+            "all certificates expire, then the primary dies: no promotion until they are renewed",
             all,
         ),
     ]
@@ -135,7 +135,7 @@ async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
         let plain = stage.server(index).value(&sessions("= 'TCP/IP'")).await?;
         let encrypted = stage.server(index).value(&sessions("= 'SSL/TLS'")).await?;
         // The only unencrypted session must be the test's own.
-        ensure!(plain == "1" && encrypted != "0", "{plain} plain sessions, {encrypted} by TLS");
+        ensure!(plain == "1" && encrypted != "0", "{plain} unencrypted sessions, {encrypted} with TLS");
     }
     Ok((stage, authority))
 }
@@ -177,7 +177,7 @@ async fn told(stage: &Stage) -> anyhow::Result<u128> {
         let (status, reason, _) = stage.condition("Ready").await?;
         Ok(status == "False" && reason == "TlsMismatch")
     };
-    stage.until("told that TLS fails", PATIENCE, told).await
+    stage.until("Ready to report TlsMismatch", PATIENCE, told).await
 }
 
 /// Checks that every remaining replica still uses TLS and verifies its source's certificate.
@@ -187,7 +187,7 @@ async fn still_checked(stage: &Stage) -> anyhow::Result<()> {
     let primary = stage.primary().await?;
     for index in [1, 2].into_iter().filter(|index| *index != primary) {
         let found = stage.server(index).value(status).await?;
-        ensure!(found == "YES YES", "TLS of the channel of server {index} is {found:?}");
+        ensure!(found == "YES YES", "SSL_ALLOWED and SSL_VERIFY_SERVER_CERTIFICATE on server {index} are {found:?}");
     }
     Ok(())
 }
@@ -200,7 +200,7 @@ async fn primary(name: String, wrong: Wrong) -> anyhow::Result<Report> {
     stage.quiet(8).await?;
     stage.writes_go_on().await?;
     let (.., now) = stage.condition("Ready").await?;
-    ensure!(now == message, "told in other words each time: {message}; {now}");
+    ensure!(now == message, "the Ready message changed from {message:?} to {now:?}");
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
@@ -208,7 +208,7 @@ async fn primary(name: String, wrong: Wrong) -> anyhow::Result<Report> {
     authority.certify(stage.server(0).addr().host(), None)?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("told after {told_ms} ms: {}", message.replace('|', "/"))))
+    Ok(report.noting(format!("reported after {told_ms} ms: {}", message.replace('|', "/"))))
 }
 
 async fn all(name: String) -> anyhow::Result<Report> {
@@ -230,5 +230,5 @@ async fn all(name: String) -> anyhow::Result<Report> {
     still_checked(&stage).await?;
     stage.bring_back(0).await?;
     let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("told after {told_ms} ms; 5 s of the pause without a good certificate")))
+    Ok(report.noting(format!("reported after {told_ms} ms; the pause includes 5 s without a valid certificate")))
 }

@@ -26,9 +26,9 @@ impl Stage {
                 let why = found.err().map(|error| format!(": {error:#}")).unwrap_or_default();
                 let mut state = self.kubernetes.state_of(SHOP).await;
                 if let Some(record) = self.records().await?.last() {
-                    state.push_str(&format!("; record {} {}", record["phase"], record["message"]));
+                    state.push_str(&format!("; last MysqlFailover: {} {}", record["phase"], record["message"]));
                 }
-                bail!("not {what} within {} s{why}; {state}; {}", bound.as_secs(), self.logs());
+                bail!("timed out after {} s waiting for {what}{why}; {state}; {}", bound.as_secs(), self.logs());
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -38,7 +38,7 @@ impl Stage {
     pub async fn foretold(&self, index: usize) -> anyhow::Result<()> {
         let wanted = format!("{} would be promoted", self.server(index).addr());
         let told = async |stage: &Self| Ok(stage.condition("FailoverReady").await?.2.contains(&wanted));
-        self.until(&format!("foretold that {wanted}"), PATIENCE, told).await?;
+        self.until(&format!("FailoverReady to report that {wanted}"), PATIENCE, told).await?;
         Ok(())
     }
 
@@ -51,7 +51,7 @@ impl Stage {
             let status = stage.status().await?;
             Ok(moved && status["primary"].as_str().is_some_and(|primary| primary != old))
         };
-        self.until(&format!("failed over from {old}"), bound, done).await?;
+        self.until(&format!("a failover from {old}"), bound, done).await?;
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Stage {
         while started.elapsed() < Duration::from_secs(seconds) {
             let records = self.records().await?;
             if records.len() != before.len() {
-                bail!("a needless failover: {}; {}", records.last().unwrap_or(&Value::Null), self.logs());
+                bail!("an unnecessary failover started: {}; {}", records.last().unwrap_or(&Value::Null), self.logs());
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -75,7 +75,7 @@ impl Stage {
         let started = Instant::now();
         while started.elapsed() < Duration::from_secs(seconds) {
             if self.promotions().await? != before {
-                bail!("promoted although it must not be: {:?}; {}", self.records().await?.last(), self.logs());
+                bail!("a server was unexpectedly promoted: {:?}; {}", self.records().await?.last(), self.logs());
             }
             sleep(Duration::from_millis(100)).await;
         }

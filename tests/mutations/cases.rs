@@ -135,7 +135,7 @@ pub fn one_failover_after_the_other() -> bool {
     let history = [past("shop-1", 3000), past("shop-2", 2000), past("shop-3", 1000)];
     let gone =
         |history: &[Past]| blocked(history, None, 60_000, Some(Failing { server: &addr("r1"), sign: Sign::Gone }));
-    assert_eq!(gone(&history[1..]), None, "two are not too many");
+    assert_eq!(gone(&history[1..]), None, "two failovers must not block a third");
     gone(&history).is_some()
 }
 
@@ -160,7 +160,7 @@ pub fn a_closed_primary_that_lacks_something() -> bool {
         let snapshot = &cluster.snapshot;
         reopen::find(snapshot, &policy, &analyse(snapshot, &policy), &[], false)
     };
-    assert!(matches!(found(false), Some(Reopening::Due(_))), "one that lacks nothing stays closed");
+    assert!(matches!(found(false), Some(Reopening::Due(_))), "a primary with every transaction must be made writable");
     matches!(found(true), Some(Reopening::Held(..)))
 }
 
@@ -195,7 +195,7 @@ pub fn a_rebuild_before_the_export() -> bool {
         acknowledged: Acknowledged::Impossible,
         reason: "because".to_owned(),
     };
-    assert!(is_rebuilt(&one, true), "nothing else speaks against it");
+    assert!(is_rebuilt(&one, true), "the server must be rebuilt after the export");
     !is_rebuilt(&one, false)
 }
 

@@ -53,7 +53,7 @@ pub fn a_server_that_was_not_judged() -> bool {
         };
         let cloner = Cloner::connect(server.addr(), &options(), &clock()).await.unwrap();
         let result = cloner.overwrite(&plan, &options(), Mono(u64::MAX), BUDGET_MS).await;
-        assert!(result.is_err(), "it cannot be its own donor");
+        assert!(result.is_err(), "a server cannot be its own donor");
         // A rebuild sets `offline_mode` first and discards data last, so this shows whether it began at all.
         server.value("SELECT @@global.offline_mode").await.unwrap() == "0"
     })

@@ -23,13 +23,13 @@ pub fn a_death_that_only_a_gap_made_long() -> bool {
         task.servers.fail("p", FailureKind::Silent);
         ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
         task.look(2).await;
-        assert_eq!(task.begun(), 0, "not for long yet");
+        assert_eq!(task.begun(), 0, "no failover may start after only two failed probes");
         task.world.skipped_ms.fetch_add(GAP_MS, Ordering::Relaxed);
         sleep(Duration::from_millis(200)).await;
         let begun = task.begun();
         // If the primary stays unreachable, a failover must start.
         task.look(100).await;
-        assert!(task.begun() > 0, "nothing begins at all");
+        assert!(task.begun() > 0, "no failover started for a primary that stays unreachable");
         begun == 0
     })
 }

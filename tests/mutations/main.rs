@@ -50,8 +50,8 @@ const WORDS: usize = 90;
 
 /// Rules whose removal no seed detects, because another mechanism provides the same protection.
 const COVERED: &[(Rule, &str)] = &[
-    (Rule::GiveUpRestores, "no seed: housekeeping stands behind it"),
-    (Rule::ClaimEnds, "no seed: `ServerDeadline` stands behind it; `tests/mysql/reign.rs` on real servers"),
+    (Rule::GiveUpRestores, "no seed: housekeeping also restarts stopped receivers"),
+    (Rule::ClaimEnds, "no seed: `ServerDeadline` gives the same protection; tested on real servers in `tests/mysql`"),
 ];
 
 /// A rule, the name of its dedicated check, and the check, which returns whether the rule is in effect.
@@ -135,7 +135,7 @@ fn search(rule: Rule, most: usize) -> Option<Caught> {
 
 /// Returns whether a dedicated check detects that its rule is disabled.
 fn noticed(rule: Rule, holds: fn() -> bool) -> bool {
-    assert!(holds(), "{}: the case fails with all rules on", rule.name());
+    assert!(holds(), "{}: the dedicated test fails with all rules enabled", rule.name());
     switch_off(Some(rule));
     let held = holds();
     switch_off(None);
@@ -181,7 +181,7 @@ fn disabling_any_safety_rule_is_detected() {
     if std::env::var_os("BATON_BLESS").is_some() && wanted.is_none() {
         fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/safety-rules.md"), page).unwrap();
     }
-    assert!(unnoticed.is_empty(), "nothing notices that these are off: {unnoticed:?}");
+    assert!(unnoticed.is_empty(), "no test detects that these rules are disabled: {unnoticed:?}");
 }
 
 const HEAD: &str = "\

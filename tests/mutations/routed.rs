@@ -32,6 +32,6 @@ pub fn a_route_that_cannot_be_withdrawn() -> bool {
         _ => None,
     });
     let claimed = machine.record().steps.iter().any(|step| step.step == "WriteEpoch");
-    assert!(claimed, "it waits for something else: {:?}", machine.record());
+    assert!(claimed, "the failover stopped before WriteEpoch: {:?}", machine.record());
     told.is_none()
 }

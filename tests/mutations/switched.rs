@@ -56,7 +56,7 @@ fn asked(effect: &Effect) -> Option<(&str, &'static str)> {
 
 /// Returns the event for an action to which `r1` did not respond.
 fn unanswered(kind: FailureKind) -> Event {
-    let failure = Failure { at: Mono(0), kind, message: "no answer".to_owned() };
+    let failure = Failure { at: Mono(0), kind, message: "no response".to_owned() };
     Event::Acted(addr("r1"), Err(ActionError::Contact { server: addr("r1"), failure }))
 }
 
