@@ -48,7 +48,7 @@ const LATE: Duration = Duration::from_secs(10);
 /// Timeout for the failover to complete once clients can write again.
 const COMPLETE_DEADLINE: Duration = Duration::from_secs(60);
 /// Name of the file from which the operators read failpoints.
-const STRIKES: &str = "strikes";
+const FAILPOINTS: &str = "strikes";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Tier {
@@ -152,7 +152,7 @@ fn operator(program: &Path, args: &[String], folder: &Path, number: u16) -> anyh
         format!("BATON_METRICS_ADDRESS=127.0.0.1:{}", port + 1),
         format!("BATON_ADMIN_ADDRESS=127.0.0.1:{}", port + 2),
         "BATON_API_ADDRESS=127.0.0.1:0".to_owned(),
-        format!("BATON_STRIKE={}", folder.join(STRIKES).display()),
+        format!("BATON_STRIKE={}", folder.join(FAILPOINTS).display()),
     ];
     let log = folder.join(format!("operator-{number}.log"));
     Ok(Operator::start_on(None, program, args, &environment, &log)?)
@@ -256,7 +256,7 @@ async fn fail_over(
     }
     trial.strike(fault)?;
     if matches!(fault, Fault::Switchover | Fault::Rollback) {
-        hand_over(kubernetes, operators, fault, name, &mut trial).await?;
+        switch_over(kubernetes, operators, fault, name, &mut trial).await?;
     }
     let state = async {
         tokio::time::sleep(LATE).await;
@@ -302,7 +302,7 @@ async fn begin(cli: &Cli, kubernetes: &Kubernetes, name: &str, topology: Topolog
 }
 
 /// Requests a switchover. In the rollback case, also kills the target while the switchover is running.
-async fn hand_over(
+async fn switch_over(
     kubernetes: &Kubernetes,
     operators: &mut Operators,
     fault: Fault,
@@ -313,7 +313,7 @@ async fn hand_over(
     let mut spec = json!({"clusterName": name});
     if let Some(next) = &next {
         spec["to"] = json!(next.addr().to_string());
-        std::fs::write(operators.folder.join(STRIKES), rollback::STRIKE)?;
+        std::fs::write(operators.folder.join(FAILPOINTS), rollback::FAILPOINT)?;
     }
     let object = json!({"apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
         "metadata": {"name": name}, "spec": spec});

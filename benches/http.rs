@@ -70,8 +70,8 @@ async fn changes(cli: &Cli, world: &World, address: SocketAddr) {
         world.change(CLUSTER, |made| {
             made.seen.server(&format!("{CLUSTER}-db-2")).observation.channels[0].seconds_behind = Some(behind);
         });
-        let told = format!("{behind} s");
-        while !line.contains(&told) {
+        let expected = format!("{behind} s");
+        while !line.contains(&expected) {
             line.clear();
             assert!(client.0.read_line(&mut line).await.unwrap() > 0, "the stream ended");
         }

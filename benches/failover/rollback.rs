@@ -9,16 +9,20 @@ use tokio::time::sleep;
 
 /// Failpoint at which the operator sends itself SIGSTOP (`src/app/strike.rs`). Without it, the switchover would advance
 /// before the target is dead.
-pub(super) const STRIKE: &str = "STOP after:BlockWrites";
+pub(super) const FAILPOINT: &str = "STOP after:BlockWrites";
 /// Timeout for the operator to reach the failpoint.
-const STRUCK: Duration = Duration::from_secs(10);
+const FAILPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Waits until the operator has stopped at the failpoint, kills the target `next`, and resumes the operator.
 pub(super) async fn kill(next: &mut Server, operator: &mut Operator) -> anyhow::Result<()> {
     let begun = Instant::now();
     while !is_stopped(operator.pid())? {
         let hint = "hint: the operator must be built with --features testing";
-        ensure!(begun.elapsed() < STRUCK, "the operator did not {STRIKE} within {} s; {hint}", STRUCK.as_secs());
+        ensure!(
+            begun.elapsed() < FAILPOINT_TIMEOUT,
+            "the operator did not {FAILPOINT} within {} s; {hint}",
+            FAILPOINT_TIMEOUT.as_secs()
+        );
         sleep(Duration::from_millis(1)).await;
     }
     let killed = next.crash();

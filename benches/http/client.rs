@@ -74,8 +74,8 @@ impl Client {
             assert!(self.0.read_line(&mut head).await.unwrap() > 0, "{path}: no response");
         }
         let refused = !head.starts_with("HTTP/1.1 200");
-        let said = if refused { self.0.fill_buf().await.unwrap() } else { &[] };
-        assert!(!refused, "{path}: {head}{}", String::from_utf8_lossy(said));
+        let error_body = if refused { self.0.fill_buf().await.unwrap() } else { &[] };
+        assert!(!refused, "{path}: {head}{}", String::from_utf8_lossy(error_body));
         head.to_lowercase()
     }
 

@@ -89,8 +89,8 @@ writers_path="/api/v1/namespaces/$demo/pods/writers:8080/proxy"
 export writers_path
 # What the writers saw until now, without the single rows.
 history() { kubectl get --raw "$writers_path/history"; }
-# tell PATH TEXT: posts TEXT to the writers and prints their response.
-tell() { kubectl create --raw "$writers_path/$1" --filename - <<<"$2"; }
+# post PATH TEXT: posts TEXT to the writers and prints their response.
+post() { kubectl create --raw "$writers_path/$1" --filename - <<<"$2"; }
 
 # noticed POD: the writers have left this pod's server for another.
 noticed() { history | jq -e --arg pod "$1." '.gaps | last | .from // "" | startswith($pod)' >/dev/null; }
@@ -101,7 +101,7 @@ keep() {
   mkdir -p "$results"
   jq -n --arg what "$2" --arg pod "$3" --arg new "$(pod_of "$5")" \
     --argjson record "$(kube get mysqlfailover "$4" --output json)" \
-    --argjson history "$(history)" --argjson verdict "$(tell check "$5")" \
+    --argjson history "$(history)" --argjson verdict "$(post check "$5")" \
     '{what: $what, pod: $pod, new: $new, record: $record.metadata.name, phase: $record.status.phase,
       timings: $record.status.timings, gap_ms: ($history.gaps | last | .gap_ms), changes: ($history.gaps | length),
       acknowledged: $verdict.acknowledged, lost: ($verdict.lost | length)}' >"$results/$1.json"

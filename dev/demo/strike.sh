@@ -20,7 +20,7 @@ primary="$(jq -r .status.primary <<<"$state")"
 epoch="$(jq -r '(.status.epoch // 0) + 1' <<<"$state")"
 pod="$(pod_of "$primary")"
 say "- SIG$signal to the primary, $pod ($primary) ..."
-tell mark "SIG$signal $pod" >/dev/null
+post mark "SIG$signal $pod" >/dev/null
 signal "$signal" "$pod"
 await "the failover" "$hint" finished "$epoch"
 state="$(shop)"

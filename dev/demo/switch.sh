@@ -10,7 +10,7 @@ over() { [[ "$(status "$1" phase)" =~ Succeeded|Refused|RolledBack|Failed ]]; }
 
 pod="$(pod_of "$(shop | jq -r .status.primary)")"
 say "- switching over from $pod ..."
-tell mark "switchover from $pod" >/dev/null
+post mark "switchover from $pod" >/dev/null
 asked="$(kube create --output name --filename - <<YAML
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlSwitchover

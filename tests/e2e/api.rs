@@ -8,7 +8,7 @@ use bcrypt::Version;
 use data_encoding::BASE64;
 use serde_json::json;
 
-use super::place::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run, until};
+use super::environment::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run, until};
 
 /// Name of the API's Service.
 const SERVICE: &str = "baton-api";
@@ -19,7 +19,7 @@ const TLS: &str = "api.tls.secretName=baton-api-tls";
 /// Value of the `app` label on all objects that the test creates outside the chart.
 const LABEL: &str = "api-test";
 /// Timeout for the operators to respond after a Helm upgrade.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of failed logins that one operator replica allows a user before throttling.
 const ATTEMPTS: usize = 10;
 /// Script that requests `/api/clusters` using only the tools in the MySQL image. Arguments: the CA certificate, the
@@ -111,34 +111,34 @@ impl Api {
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }
-        let told = String::from_utf8(output.stdout).unwrap();
-        let (text, status) = told.split_at(told.len() - 3);
+        let response = String::from_utf8(output.stdout).unwrap();
+        let (text, status) = response.split_at(response.len() - 3);
         Ok((status.parse().unwrap(), text.to_owned()))
     }
 
     /// Sends a request through the Service. Retries, because the Service may briefly point to a terminated operator.
     async fn ask(&self, user: &[&str], path: &str) -> (u16, String) {
         let url = url(path);
-        until("a response through the Service", PATIENCE, || self.curl(&self.address, user, &url)).await
+        until("a response through the Service", TIMEOUT, || self.curl(&self.address, user, &url)).await
     }
 
     /// Checks that the Service's endpoints are one leader and one standby, and that both report the same cluster.
-    async fn is_told_by_both(&self, user: &[&str]) -> Result<(), String> {
-        let mut told = Vec::new();
+    async fn both_replicas_agree(&self, user: &[&str]) -> Result<(), String> {
+        let mut response = Vec::new();
         for address in endpoints(SERVICE).await {
             let (_, state) = self.curl(&address, user, &url("api/raft-state")).await?;
             let (_, known) = self.curl(&address, user, &url("api/clusters")).await?;
-            told.push(format!("{state} {known}"));
+            response.push(format!("{state} {known}"));
         }
-        told.sort();
+        response.sort();
         let wanted = ["Follower", "Leader"].map(|state| format!("{state:?} [{:?}]", self.primary));
-        if told == wanted { Ok(()) } else { Err(format!("{told:?}")) }
+        if response == wanted { Ok(()) } else { Err(format!("{response:?}")) }
     }
 
     /// Checks the behavior common to all authentication methods: `reader` can read but not change anything, and changes
     /// by `power` are recorded with `name` as their author.
     async fn serves(&self, reader: &[&str], power: &[&str], name: &str) {
-        until("both operators to report the same cluster", PATIENCE, || self.is_told_by_both(reader)).await;
+        until("both operators to report the same cluster", TIMEOUT, || self.both_replicas_agree(reader)).await;
         let (code, page) = self.ask(reader, "web/").await;
         assert!(code == 200 && page.contains(&format!("\"clusters/{NAMESPACE}/shop\"")), "{code} {page}");
 
@@ -147,10 +147,10 @@ impl Api {
         // long.
         for (call, more) in [("begin-downtime", "/tester/a-test/1m"), ("end-downtime", "")] {
             let path = format!("api/{call}/{}{more}", replica.replace(':', "/"));
-            let (code, told) = self.ask(reader, &path).await;
-            assert!(code == 403 && told.contains("has read-only access"), "{call}: {code} {told}");
-            let (code, told) = self.ask(power, &path).await;
-            assert_eq!(code, 200, "{call}: {told}");
+            let (code, response) = self.ask(reader, &path).await;
+            assert!(code == 403 && response.contains("has read-only access"), "{call}: {code} {response}");
+            let (code, response) = self.ask(power, &path).await;
+            assert_eq!(code, 200, "{call}: {response}");
 
             let spec = get(&["mysqlregistration", "shop"]).await["spec"].clone();
             let last = spec["changes"].as_array().unwrap().last().unwrap();
@@ -162,10 +162,10 @@ impl Api {
     }
 
     /// Checks that the API rejects requests without credentials or without TLS, and throttles password guessing.
-    async fn keeps_out(&self, reader: &[&str]) {
+    async fn rejects_unauthenticated(&self, reader: &[&str]) {
         for path in ["api/clusters", "web/"] {
-            let (code, told) = self.ask(&[], path).await;
-            assert_eq!(code, 401, "{path}: {told}");
+            let (code, response) = self.ask(&[], path).await;
+            assert_eq!(code, 401, "{path}: {response}");
         }
         let plain = self.curl(&self.address, reader, &format!("http://{HOST}:3000/api/clusters")).await.unwrap_err();
         // The TCP connection succeeds. curl then reports a non-HTTP response (1), an empty response (52) or a reset
@@ -203,13 +203,13 @@ async fn api_and_web_page_authenticate_users_through_the_service() {
     let api = Api { folder, address, primary, replica };
     let reader = ["--user", "ci:ci-password"];
     api.serves(&reader, &["--user", "ann:ann-password"], "ann").await;
-    api.keeps_out(&reader).await;
+    api.rejects_unauthenticated(&reader).await;
     let (authority, password) = (api.folder.path().join("ca.crt"), BASE64.encode(reader[1].as_bytes()));
     let authority = fs::read_to_string(authority).unwrap();
-    let told = kubectl(&["exec", "db-0", "--", "sh", "-c", FROM_A_POD, "sh", &authority, HOST, &password]).await;
+    let response = kubectl(&["exec", "db-0", "--", "sh", "-c", FROM_A_POD, "sh", &authority, HOST, &password]).await;
     assert!(
-        told.contains(" 200 OK") && told.contains(&api.primary),
-        "the request from a pod that verifies the certificate failed: {told}"
+        response.contains(" 200 OK") && response.contains(&api.primary),
+        "the request from a pod that verifies the certificate failed: {response}"
     );
 
     install(&chart(), &["api.authentication=Token", TLS]).await;

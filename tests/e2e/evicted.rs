@@ -8,8 +8,8 @@ use baton::core::id::ServerAddr;
 use serde_json::{Value, json};
 
 use super::{
-    failover::{read_only, whole, writers},
-    place::{NAMESPACE, Node, endpoints, get, holds, kubectl, run, until},
+    environment::{NAMESPACE, Node, endpoints, get, holds, kubectl, run, until},
+    failover::{assert_no_lost_writes, read_only, writers},
 };
 
 /// Separate two-server cluster for this test. An evicted pod loses its data here, so it must not be recreated as an
@@ -23,7 +23,7 @@ const SELECTOR: &str = "app=vase";
 /// Duration of the `preStop` sleep, for which the server keeps running after the eviction, in seconds.
 const STAYS_S: u64 = 20;
 /// Timeout for the cluster to become ready and for a pod to terminate.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum write downtime in milliseconds: 3 s for the switchover, plus time for clients to reach the new primary.
 const PAUSE_MS: f64 = 5000.0;
 
@@ -46,13 +46,13 @@ async fn start() {
     let like = get(&["statefulset", "db"]).await["spec"]["template"]["spec"].clone();
     let names = json!({ "clusterIP": "None", "publishNotReadyAddresses": true, "selector": { "app": CLUSTER },
         "ports": [{ "name": "mysql", "port": 3306 }] });
-    let wishes = json!({ "podSelector": { "matchLabels": { "app": CLUSTER } }, "credentials": { "secretName": "shop-baton" },
+    let cluster_spec = json!({ "podSelector": { "matchLabels": { "app": CLUSTER } }, "credentials": { "secretName": "shop-baton" },
         "detection": { "tier": "Fast", "replicationSettings": "Enforce" }, "routing": { "primaryService": SERVICE } });
     let items = json!([
         { "apiVersion": "v1", "kind": "Service", "metadata": { "name": CLUSTER }, "spec": names },
         pod(&like, OLD),
         pod(&like, "vase-1"),
-        { "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "metadata": { "name": CLUSTER }, "spec": wishes },
+        { "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "metadata": { "name": CLUSTER }, "spec": cluster_spec },
     ]);
     let list = json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string();
     run("kubectl", &["--namespace", NAMESPACE, "apply", "--server-side", "-f", "-"], &list).await;
@@ -66,15 +66,15 @@ async fn remove() {
 
 /// Returns the cluster status if the Service points to the primary and `FailoverReady` is True.
 async fn ready() -> Result<Value, String> {
-    let (cluster, led_to) = (get(&["mysqlcluster", CLUSTER]).await, endpoints(SERVICE).await);
+    let (cluster, routed_to) = (get(&["mysqlcluster", CLUSTER]).await, endpoints(SERVICE).await);
     let status = cluster["status"].clone();
-    let led = led_to.iter().map(|ip| format!("{ip}:3306")).eq(status["primary"].as_str());
-    let instead = format!("the Service points to {led_to:?}, status {status}");
-    if led && holds(&cluster, "FailoverReady") { Ok(status) } else { Err(instead) }
+    let routed = routed_to.iter().map(|ip| format!("{ip}:3306")).eq(status["primary"].as_str());
+    let instead = format!("the Service points to {routed_to:?}, status {status}");
+    if routed && holds(&cluster, "FailoverReady") { Ok(status) } else { Err(instead) }
 }
 
 /// Returns the status of the MysqlSwitchover `name` if it has succeeded.
-async fn handed_over(name: &str) -> Result<Value, String> {
+async fn switchover_succeeded(name: &str) -> Result<Value, String> {
     let all = get(&["mysqlswitchovers"]).await;
     let asked = all["items"].as_array().unwrap().iter().find(|one| one["metadata"]["name"] == name);
     let status = asked.map(|asked| asked["status"].clone()).unwrap_or_default();
@@ -92,7 +92,7 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     let _node = Node::take().await;
     remove().await;
     start().await;
-    let before = until("a cluster of two servers", PATIENCE, ready).await;
+    let before = until("a cluster of two servers", TIMEOUT, ready).await;
     let pod = get(&["pod", OLD]).await;
     assert_eq!(before["primary"], format!("{}:3306", pod["status"]["podIP"].as_str().unwrap()), "{before}");
     let (writers, config) = writers(SERVICE).await;
@@ -103,17 +103,17 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     run("kubectl", &["create", "--raw", &path, "-f", "-"], &eviction).await;
     let uid = pod["metadata"]["uid"].as_str().unwrap();
     let name = format!("{CLUSTER}-deletion-{}", uid.split('-').next().unwrap());
-    let status = until("the switchover", Duration::from_secs(30), || handed_over(&name)).await;
+    let status = until("the switchover", Duration::from_secs(30), || switchover_succeeded(&name)).await;
     assert_eq!(read_only(OLD).await, "1", "the old primary must be running and read-only: {status}");
 
-    until("the evicted pod to terminate", PATIENCE, ended).await;
+    until("the evicted pod to terminate", TIMEOUT, ended).await;
     assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "writes must continue without the evicted pod");
     let after = get(&["mysqlcluster", CLUSTER]).await["status"].clone();
-    let reign = |status: &Value| status["epoch"].as_u64().unwrap_or_default();
-    assert_eq!(reign(&after), reign(&before) + 1, "expected one switchover and no failover: {after}");
+    let epoch = |status: &Value| status["epoch"].as_u64().unwrap_or_default();
+    assert_eq!(epoch(&after), epoch(&before) + 1, "expected one switchover and no failover: {after}");
     let history = writers.stop().await;
     let new: ServerAddr = status["to"].as_str().unwrap().parse().unwrap();
-    whole(&history, &config, &new).await;
+    assert_no_lost_writes(&history, &config, &new).await;
     let pause_ms = history.longest_pause_ms(evicted_us).unwrap();
     println!("evicted: writes paused for {pause_ms:.0} ms, writeBlockMs is {}", status["writeBlockMs"]);
     assert!(pause_ms < PAUSE_MS, "writes paused for {pause_ms:.0} ms: {status}");

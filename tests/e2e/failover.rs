@@ -12,7 +12,7 @@ use baton::{
 };
 use serde_json::Value;
 
-use super::place::{Node, SERVICE, cluster, endpoints, get, kubectl, operators, run, until};
+use super::environment::{Node, SERVICE, cluster, endpoints, get, kubectl, operators, run, until};
 
 /// Timeout for another server to become writable.
 const WRITABLE_DEADLINE: Duration = Duration::from_secs(30);
@@ -30,7 +30,7 @@ pub async fn writers(service: &str) -> (Writers, Config) {
 }
 
 /// Asserts that the primary changed exactly once and that the new primary has every confirmed write.
-pub async fn whole(history: &History, config: &Config, new: &ServerAddr) {
+pub async fn assert_no_lost_writes(history: &History, config: &Config, new: &ServerAddr) {
     let changes = history.gaps();
     assert_eq!(changes.len(), 1, "the server that confirms writes must change exactly once: {changes:?}");
     let verdict = check(config, new, history).await.unwrap();
@@ -108,7 +108,7 @@ pub async fn kill_primary(node: &Node) {
     assert_eq!(endpoints(SERVICE).await, [new.host()]);
 
     let history = writers.stop().await;
-    whole(&history, &config, &new).await;
+    assert_no_lost_writes(&history, &config, &new).await;
 
     match until("the old primary's return", COMPLETE_DEADLINE, || returned(&old)).await {
         Fate::Replica => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{
-    place::{NAMESPACE, Node, attempt, chart, get, install, kubectl, run, until},
+    environment::{NAMESPACE, Node, attempt, chart, get, install, kubectl, run, until},
     replicas::{LEADER_DEADLINE, two_operators},
 };
 
@@ -19,10 +19,10 @@ const TIMEOUT_S: u64 = 20;
 /// Timeout for a switchover: the timeout of a hook that can veto it (docs/hooks.md), plus a margin for a busy machine.
 const OVER: Duration = Duration::from_secs(TIMEOUT_S + 10);
 /// Timeout for a Job's result to be persisted and for an admission policy change to take effect.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sets a single hook on the cluster and waits until the operator has observed it.
-async fn give_hook(node: &Node, on: &str, policy: &str, job: Value) {
+async fn set_hook(node: &Node, on: &str, policy: &str, job: Value) {
     let hook = json!({ "name": "hook", "on": [on], "failurePolicy": policy, "timeout": format!("{TIMEOUT_S}s"),
         "job": job });
     let patch = json!({ "spec": { "hooks": [hook] } }).to_string();
@@ -32,7 +32,7 @@ async fn give_hook(node: &Node, on: &str, policy: &str, job: Value) {
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
     };
     // The chart's admission policy rejects hooks while Jobs are disabled, and for a moment after they are enabled.
-    until("the admission policy to accept the hook", PATIENCE, written).await;
+    until("the admission policy to accept the hook", TIMEOUT, written).await;
     node.healthy().await;
 }
 
@@ -58,14 +58,14 @@ async fn ran(record: &str, place: &str, end: &str) -> Result<Value, String> {
 }
 
 /// Checks that all remaining hook pods have failed, so that none is running or waiting for its image.
-async fn at_rest() -> Result<(), String> {
+async fn no_hook_pod_running() -> Result<(), String> {
     let pods = get(&["pods", "--selector", HOOKS]).await;
     let open = pods["items"].as_array().unwrap().iter().find(|pod| pod["status"]["phase"] != "Failed");
     open.map_or(Ok(()), |pod| Err(pod["status"].to_string()))
 }
 
-fn names_the_image(told: &Value) -> bool {
-    told["message"].as_str().is_some_and(|message| message.contains(IMAGE))
+fn names_the_image(hook_run: &Value) -> bool {
+    hook_run["message"].as_str().is_some_and(|message| message.contains(IMAGE))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,22 +76,22 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
     until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let missing = json!({ "image": IMAGE });
-    give_hook(&node, "PostPrimaryFailover", "Ignore", missing.clone()).await;
+    set_hook(&node, "PostPrimaryFailover", "Ignore", missing.clone()).await;
     let status = switch_over().await;
     assert_eq!(status["phase"], "Succeeded", "{status}");
     let record = status["record"].as_str().unwrap();
-    let told = until("the MysqlFailover to succeed", PATIENCE, || ran(record, "/phase", "Succeeded")).await;
-    assert_ne!(told["outcome"], "Failed", "the MysqlFailover must not wait for the hook: {told}");
-    let told = until("the hook to finish", PATIENCE, || ran(record, "/hooks/0/outcome", "Failed")).await;
-    assert!(names_the_image(&told), "the hook's message does not name the image: {told}");
+    let hook_run = until("the MysqlFailover to succeed", TIMEOUT, || ran(record, "/phase", "Succeeded")).await;
+    assert_ne!(hook_run["outcome"], "Failed", "the MysqlFailover must not wait for the hook: {hook_run}");
+    let hook_run = until("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Failed")).await;
+    assert!(names_the_image(&hook_run), "the hook's message does not name the image: {hook_run}");
 
-    give_hook(&node, "PreSwitchover", "Abort", missing).await;
+    set_hook(&node, "PreSwitchover", "Abort", missing).await;
     let status = switch_over().await;
     assert_eq!(status["phase"], "Refused", "{status}");
     assert!(names_the_image(&status), "the MysqlSwitchover's message does not name the image: {status}");
 
-    until("all hook pods to stop", PATIENCE, at_rest).await;
-    forget_hooks(&node).await;
+    until("all hook pods to stop", TIMEOUT, no_hook_pod_running).await;
+    remove_hooks(&node).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,16 +101,16 @@ async fn hook_output_is_stored_in_the_record() {
     until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let job = json!({ "image": "localhost/baton:dev", "args": ["--version"] });
-    give_hook(&node, "PostPrimaryFailover", "Ignore", job).await;
+    set_hook(&node, "PostPrimaryFailover", "Ignore", job).await;
     let status = switch_over().await;
     let record = status["record"].as_str().unwrap();
-    let told = until("the hook to finish", PATIENCE, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
-    let printed = told["message"].as_str().unwrap_or_default();
-    assert!(printed.starts_with("baton ") && printed.contains(env!("CARGO_PKG_VERSION")), "{told}");
-    forget_hooks(&node).await;
+    let hook_run = until("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
+    let printed = hook_run["message"].as_str().unwrap_or_default();
+    assert!(printed.starts_with("baton ") && printed.contains(env!("CARGO_PKG_VERSION")), "{hook_run}");
+    remove_hooks(&node).await;
 }
 
-async fn forget_hooks(node: &Node) {
+async fn remove_hooks(node: &Node) {
     kubectl(&["patch", "mysqlcluster", "shop", "--type=merge", "--patch", r#"{"spec":{"hooks":null}}"#]).await;
     kubectl(&["delete", "jobs", "--selector", HOOKS]).await;
     node.healthy().await;

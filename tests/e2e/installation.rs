@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use baton::testing::folder::Folder;
 use serde_json::{Value, json};
 
-use super::place::{
+use super::environment::{
     NAMESPACE, Node, RELEASE, chart, cluster, get, install, keep_records, kubectl, operators, run, until,
 };
 

@@ -5,10 +5,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub)]
 
 mod api;
+mod environment;
 mod evicted;
 mod failover;
 mod hooks;
 mod installation;
-mod place;
 mod released;
 mod replicas;

@@ -1,8 +1,8 @@
 //! Upgrades a running installation of the released commit with Helm. `make test-all` runs this on a fresh node.
 
 use super::{
+    environment::{NAMESPACE, Node, RELEASE, chart, cluster, get, kubectl, run},
     failover::kill_primary,
-    place::{NAMESPACE, Node, RELEASE, chart, cluster, get, kubectl, run},
 };
 
 async fn image() -> String {

@@ -10,7 +10,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::place::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators, until};
+use super::environment::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators, until};
 
 /// Timeout for a change of leader.
 pub const LEADER_DEADLINE: Duration = Duration::from_secs(60);

@@ -18,9 +18,9 @@ use baton::testing::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    judge::{Expect, Report, is_writable},
+    invariants::{Expect, Report, is_writable},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 const NONE: (usize, usize) = (0, 0);
@@ -37,29 +37,29 @@ pub fn scenarios() -> Vec<Scenario> {
             "F34",
             150,
             "the API server is down for a minute: writes continue, and the operator resumes afterward",
-            away,
+            outage,
         ),
         scenario(
             "F35",
             90,
             "the API server is down, then the primary dies: promotion only after it returns, within 5 s",
-            away_and_dead,
+            outage_and_crash,
         ),
         scenario("F36", 90, "the API server hangs just after the MysqlFailover is persisted", after_intent),
         scenario("F37-conflict", 90, "two of three API writes fail with 409", move |name| {
-            wrong(name, writes(Fault::Refuse(409)))
+            with_api_faults(name, writes(Fault::Refuse(409)))
         }),
         scenario("F37-throttled", 90, "one of three API requests fails with 429", move |name| {
-            wrong(name, sometimes(Fault::Refuse(429)))
+            with_api_faults(name, sometimes(Fault::Refuse(429)))
         }),
         scenario("F37-error", 90, "one of three API requests fails with 500", move |name| {
-            wrong(name, sometimes(Fault::Refuse(500)))
+            with_api_faults(name, sometimes(Fault::Refuse(500)))
         }),
         scenario("F37-done-but", 90, "two of three API writes take effect but return 504", move |name| {
-            wrong(name, writes(Fault::DoneBut(504)))
+            with_api_faults(name, writes(Fault::DoneBut(504)))
         }),
         scenario("F37-slow", 120, "every API request is delayed by 1 s", move |name| {
-            wrong(name, |_, _| Some(Trouble::Fault(Fault::Delay(1000))))
+            with_api_faults(name, |_, _| Some(Trouble::Fault(Fault::Delay(1000))))
         }),
         scenario(
             "F37-slower",
@@ -68,11 +68,13 @@ pub fn scenarios() -> Vec<Scenario> {
             slower,
         ),
         scenario("F37-replayed", 90, "watches deliver every event twice, and replay old ones", move |name| {
-            wrong(name, watches(Trouble::Replayed))
+            with_api_faults(name, watches(Trouble::Replayed))
         }),
-        scenario("F37-lossy", 90, "watches lose every second event", move |name| wrong(name, watches(Trouble::Lossy))),
+        scenario("F37-lossy", 90, "watches lose every second event", move |name| {
+            with_api_faults(name, watches(Trouble::Lossy))
+        }),
         scenario("F37-gone", 90, "watches fail with 410 Gone", move |name| {
-            wrong(name, watches(Trouble::Fault(Fault::Refuse(410))))
+            with_api_faults(name, watches(Trouble::Fault(Fault::Refuse(410))))
         }),
         scenario(
             "F37-stale",
@@ -102,59 +104,60 @@ fn one_of_three(number: u32) -> bool {
 }
 
 /// Cuts all operators off from the API server.
-pub fn lose_api(stage: &Stage) -> anyhow::Result<()> {
-    for pod in &stage.pods {
-        pod.host.part(&[stage.outside], Cut::Both)?;
+pub fn lose_api(bed: &Testbed) -> anyhow::Result<()> {
+    for pod in &bed.pods {
+        pod.host.part(&[bed.outside], Cut::Both)?;
     }
     Ok(())
 }
 
-async fn away(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("no API server");
-    lose_api(&stage)?;
+async fn outage(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("no API server");
+    lose_api(&bed)?;
     sleep(Duration::from_secs(60)).await;
-    stage.writes_go_on().await?;
-    let lease = stage.kubernetes.get("Lease", "baton").await?;
-    stage.heal()?;
+    bed.assert_writable().await?;
+    let lease = bed.kubernetes.get("Lease", "baton").await?;
+    bed.heal()?;
     let back = Instant::now();
-    let led = async |stage: &Stage| {
-        let now = stage.kubernetes.get("Lease", "baton").await?;
+    let led = async |bed: &Testbed| {
+        let now = bed.kubernetes.get("Lease", "baton").await?;
         Ok(now.map(|now| now.metadata.resource_version)
             != lease.as_ref().map(|lease| lease.metadata.resource_version.clone()))
     };
-    stage.until("an operator to renew the Lease", PATIENCE, led).await?;
-    stage.ready().await?;
+    bed.until("an operator to renew the Lease", TIMEOUT, led).await?;
+    bed.ready().await?;
     let back_ms = back.elapsed().as_millis();
-    let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(500.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("FailoverReady {back_ms} ms after the API server returned")))
+    let report = bed.verify(Expect { failovers: NONE, pause_ms: Some(500.0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("FailoverReady {back_ms} ms after the API server returned")))
 }
 
-async fn away_and_dead(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    lose_api(&stage)?;
+async fn outage_and_crash(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    lose_api(&bed)?;
     sleep(Duration::from_secs(4)).await;
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stay_closed(&stage, 6).await?;
-    stage.heal()?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    stay_read_only(&bed, 6).await?;
+    bed.heal()?;
     let back = Instant::now();
-    stage.failed_over(0, PATIENCE).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     let took_ms = back.elapsed().as_millis();
-    stage.bring_back(0).await?;
-    let expect = Expect { pause_ms: Some(11_000.0), told_s: None, ..Expect::default() };
-    let report = stage.judge(expect).await?;
-    Ok(report.noting(format!("the pause includes 6 s without the API server; finished {took_ms} ms after it returned")))
+    bed.bring_back(0).await?;
+    let expect = Expect { pause_ms: Some(11_000.0), report_within_s: None, ..Expect::default() };
+    let report = bed.verify(expect).await?;
+    Ok(report
+        .with_note(format!("the pause includes 6 s without the API server; finished {took_ms} ms after it returned")))
 }
 
 /// Checks for `seconds` that no replica becomes writable. The operator must not promote a server while it cannot
 /// persist that decision.
-async fn stay_closed(stage: &Stage, seconds: u64) -> anyhow::Result<()> {
+async fn stay_read_only(bed: &Testbed, seconds: u64) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
         for index in [1, 2] {
             ensure!(
-                !is_writable(stage.server(index)).await?,
+                !is_writable(bed.server(index)).await?,
                 "a replica became writable while the API server was unavailable"
             );
         }
@@ -164,10 +167,10 @@ async fn stay_closed(stage: &Stage, seconds: u64) -> anyhow::Result<()> {
 }
 
 async fn after_intent(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
     let written = Arc::new(AtomicBool::new(false));
     let gone = Arc::new(AtomicBool::new(false));
-    for pod in &stage.pods {
+    for pod in &bed.pods {
         let (written, gone) = (Arc::clone(&written), Arc::clone(&gone));
         pod.api.trouble(move |call| {
             if gone.load(Ordering::Relaxed) {
@@ -182,30 +185,30 @@ async fn after_intent(name: String) -> anyhow::Result<Report> {
             None
         });
     }
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.until("the MysqlFailover's first status write", PATIENCE, async |_| Ok(gone.load(Ordering::Relaxed))).await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.until("the MysqlFailover's first status write", TIMEOUT, async |_| Ok(gone.load(Ordering::Relaxed))).await?;
     sleep(Duration::from_secs(6)).await;
-    for pod in &stage.pods {
+    for pod in &bed.pods {
         pod.api.calm();
         pod.api.cut_watches();
     }
     let back = Instant::now();
-    stage.failed_over(0, PATIENCE).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     let took_ms = back.elapsed().as_millis();
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect { told_s: None, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("the API server hung for 6 s; finished {took_ms} ms after it returned")))
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { report_within_s: None, waits: true, ..Expect::default() }).await?;
+    Ok(report.with_note(format!("the API server hung for 6 s; finished {took_ms} ms after it returned")))
 }
 
 /// Fails over while `troubles` injects faults into all requests except those for the Lease. `troubles` receives each
 /// request and its sequence number.
-async fn wrong<F>(name: String, troubles: F) -> anyhow::Result<Report>
+async fn with_api_faults<F>(name: String, troubles: F) -> anyhow::Result<Report>
 where
     F: Fn(&Call, u32) -> Option<Trouble> + Clone + Send + 'static,
 {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    for pod in &stage.pods {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    for pod in &bed.pods {
         let (troubles, calls) = (troubles.clone(), AtomicU32::new(0));
         pod.api.trouble(move |call| {
             let other = call.resource != "leases";
@@ -214,32 +217,33 @@ where
         pod.api.cut_watches();
     }
     sleep(Duration::from_secs(3)).await;
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    let moved = async |stage: &Stage| {
-        let primary = stage.writers.as_ref().and_then(|writers| {
-            writers.history().first_from_another(&stage.server(0).addr().to_string(), stage.since.0)
-        });
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    let moved = async |bed: &Testbed| {
+        let primary = bed
+            .writers
+            .as_ref()
+            .and_then(|writers| writers.history().first_from_another(&bed.server(0).addr().to_string(), bed.since.0));
         Ok(primary.is_some())
     };
-    stage.until("another server to confirm a write", PATIENCE, moved).await?;
+    bed.until("another server to confirm a write", TIMEOUT, moved).await?;
     sleep(Duration::from_secs(2)).await;
-    for pod in &stage.pods {
+    for pod in &bed.pods {
         pod.api.calm();
         pod.api.cut_watches();
     }
-    stage.failed_over(0, PATIENCE).await?;
-    stage.bring_back(0).await?;
-    stage.judge(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
+    bed.failed_over(0, TIMEOUT).await?;
+    bed.bring_back(0).await?;
+    bed.verify(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
 }
 
 /// Delays every request by 5 s once the failover starts. Requests for a record time out after 2 s and those for the
 /// Lease after 0.4 s, so the leader loses the Lease and no replica acquires it. The delayed requests are still executed
 /// after their sender has lost leadership, the last ones when another replica is already the leader.
 async fn slower(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
     let begun = Arc::new(AtomicBool::new(false));
-    for pod in &stage.pods {
+    for pod in &bed.pods {
         let begun = Arc::clone(&begun);
         pod.api.trouble(move |call| {
             let begins = call.resource == "mysqlfailovers" && call.verb == Verb::Create;
@@ -247,26 +251,26 @@ async fn slower(name: String) -> anyhow::Result<Report> {
             slow.then_some(Trouble::Fault(Fault::Delay(5000)))
         });
     }
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.until("the failover to start", PATIENCE, async |_| Ok(begun.load(Ordering::Relaxed))).await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.until("the failover to start", TIMEOUT, async |_| Ok(begun.load(Ordering::Relaxed))).await?;
     // Close the open watches, which would otherwise still deliver changes without delay.
-    stage.pods.iter().for_each(|pod| pod.api.cut_watches());
-    stay_closed(&stage, 12).await?;
-    see_clearly(&stage);
+    bed.pods.iter().for_each(|pod| pod.api.cut_watches());
+    stay_read_only(&bed, 12).await?;
+    restore_api(&bed);
     let calm = Instant::now();
-    stage.failed_over(0, PATIENCE).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     let took_ms = calm.elapsed().as_millis();
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect { told_s: None, waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("the pause includes 12 s with a slow API server; finished {took_ms} ms later")))
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { report_within_s: None, waits: true, ..Expect::default() }).await?;
+    Ok(report.with_note(format!("the pause includes 12 s with a slow API server; finished {took_ms} ms later")))
 }
 
 /// Makes each list request return the result that it first returned. With `blind`, watches also deliver no events.
 /// Returns a counter of the list requests.
-async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
+async fn freeze_lists(bed: &Testbed, blind: bool) -> Arc<AtomicU32> {
     let read = Arc::new(AtomicU32::new(0));
-    for pod in &stage.pods {
+    for pod in &bed.pods {
         let read = Arc::clone(&read);
         pod.api.trouble(move |call| {
             let lists = call.verb == Verb::List && call.resource != "leases";
@@ -278,7 +282,7 @@ async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
     // Cut twice. After the first cut, a watch resumes where it stopped. With `blind`, the second cut ends it with 410
     // Gone, which triggers a new list.
     for _ in 0..2 {
-        stage.pods.iter().for_each(|pod| pod.api.cut_watches());
+        bed.pods.iter().for_each(|pod| pod.api.cut_watches());
         sleep(Duration::from_secs(1)).await;
     }
     read
@@ -286,67 +290,67 @@ async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
 
 /// Makes the operators reread the stale lists repeatedly for `seconds`. Checks that no more than `most` failovers
 /// exist, so that none is started twice.
-async fn look_back(stage: &Stage, seconds: u64, most: usize) -> anyhow::Result<()> {
+async fn reread_stale_lists(bed: &Testbed, seconds: u64, most: usize) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
-        stage.pods.iter().for_each(|pod| pod.api.cut_watches());
+        bed.pods.iter().for_each(|pod| pod.api.cut_watches());
         sleep(Duration::from_millis(500)).await;
-        let records = stage.records().await?;
-        ensure!(records.len() <= most, "a second failover started: {records:?}; {}", stage.logs());
+        let records = bed.records().await?;
+        ensure!(records.len() <= most, "a second failover started: {records:?}; {}", bed.logs());
     }
     Ok(())
 }
 
-fn see_clearly(stage: &Stage) {
-    for pod in &stage.pods {
+fn restore_api(bed: &Testbed) {
+    for pod in &bed.pods {
         pod.api.calm();
         pod.api.cut_watches();
     }
 }
 
 async fn stale(name: String, dies: bool) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    ensure!(stage.leader().await?.number == 0, "operator 0 is not the leader");
-    let read = freeze_lists(&stage, true).await;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    ensure!(bed.leader().await?.number == 0, "operator 0 is not the leader");
+    let read = freeze_lists(&bed, true).await;
     if dies {
-        stage.pods[0].arm(&["KILL after:Save:Promoting".to_owned()])?;
+        bed.pods[0].arm(&["KILL after:Save:Promoting".to_owned()])?;
     }
     let before = read.load(Ordering::Relaxed);
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    look_back(&stage, 10, 1).await?;
-    ensure!(dies == (stage.pods[0].starts() > 1), "the leader must restart if and only if its failpoint is armed");
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    reread_stale_lists(&bed, 10, 1).await?;
+    ensure!(dies == (bed.pods[0].starts() > 1), "the leader must restart if and only if its failpoint is armed");
     let lists = read.load(Ordering::Relaxed) - before;
     ensure!(before > 1 && lists > 2, "{before} lists were read before the fault, {lists} after it");
-    let done = stage.records().await?.last().is_some_and(|record| record["phase"] == "Succeeded");
-    see_clearly(&stage);
-    stage.failed_over(0, PATIENCE).await?;
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect { pause_ms: None, waits: dies, ..Expect::of_another_leader() }).await?;
+    let done = bed.records().await?.last().is_some_and(|record| record["phase"] == "Succeeded");
+    restore_api(&bed);
+    bed.failed_over(0, TIMEOUT).await?;
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { pause_ms: None, waits: dies, ..Expect::of_another_leader() }).await?;
     let seen = if done { "finished while lists were stale" } else { "waited for current lists" };
-    Ok(report.noting(format!("{lists} stale lists; {seen}")))
+    Ok(report.with_note(format!("{lists} stale lists; {seen}")))
 }
 
 async fn stale_after(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
     // Make the operators list once, so that the proxy holds lists from before the failover. Then let watches work
     // normally.
-    freeze_lists(&stage, true).await;
-    freeze_lists(&stage, false).await;
-    stage.ready().await?;
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.failed_over(0, PATIENCE).await?;
-    let read = freeze_lists(&stage, true).await;
-    for pod in &stage.pods {
+    freeze_lists(&bed, true).await;
+    freeze_lists(&bed, false).await;
+    bed.ready().await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    let read = freeze_lists(&bed, true).await;
+    for pod in &bed.pods {
         pod.signal(Signal::Kill)?;
     }
-    stage.bring_back(0).await?;
-    look_back(&stage, 15, 1).await?;
+    bed.bring_back(0).await?;
+    reread_stale_lists(&bed, 15, 1).await?;
     let lists = read.load(Ordering::Relaxed);
     ensure!(lists > 4, "only {lists} stale lists were read");
-    stage.writes_go_on().await?;
-    see_clearly(&stage);
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("{lists} stale lists")))
+    bed.assert_writable().await?;
+    restore_api(&bed);
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!("{lists} stale lists")))
 }

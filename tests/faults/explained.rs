@@ -8,22 +8,22 @@ use baton::testing::history::History;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::stage::Stage;
+use super::testbed::Testbed;
 
 /// Extra time that a busy machine is allowed for reporting why clients cannot write.
 const LATE: Duration = Duration::from_secs(1);
 
-impl Stage {
-    /// Checks that each long write pause since the fault was explained within `told_s` seconds, and that all conditions
+impl Testbed {
+    /// Checks that each long write pause since the fault was explained within `report_within_s` seconds, and that all conditions
     /// and records contain their reasons.
-    pub async fn explained(&self, history: &History, told_s: Option<u64>) -> anyhow::Result<()> {
+    pub async fn explained(&self, history: &History, report_within_s: Option<u64>) -> anyhow::Result<()> {
         let at = |us: u64| self.since.1 + Duration::from_micros(us.saturating_sub(self.since.0));
-        let pauses = if told_s.is_some() { history.pauses(self.since.0) } else { Vec::new() };
-        let (bound, told) = (Duration::from_secs(told_s.unwrap_or_default()), self.told());
+        let pauses = if report_within_s.is_some() { history.pauses(self.since.0) } else { Vec::new() };
+        let (bound, reports) = (Duration::from_secs(report_within_s.unwrap_or_default()), self.reports());
         for (start, end) in pauses.into_iter().map(|(start_us, end_us)| (at(start_us), at(end_us))) {
             let paused_ms = (end - start).as_millis();
             ensure!(
-                in_time(start, end, bound, &told),
+                in_time(start, end, bound, &reports),
                 "writes paused for {paused_ms} ms, and the Ready condition did not report why in time"
             );
         }
@@ -39,40 +39,41 @@ impl Stage {
     }
 
     /// Returns the time of each write of the `Ready` condition, and whether it reported a problem with a message.
-    fn told(&self) -> Vec<(Instant, bool)> {
-        let told = self.written().into_iter().filter(|one| one.call.resource == "mysqlclusters").filter_map(|one| {
+    fn reports(&self) -> Vec<(Instant, bool)> {
+        let reports = self.written().into_iter().filter(|one| one.call.resource == "mysqlclusters").filter_map(|one| {
             let ready =
                 one.body["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == "Ready")?;
-            Some((one.at, (ready["status"] != "True" || ready["reason"] == "Degraded") && says(&ready["message"])))
+            Some((one.at, (ready["status"] != "True" || ready["reason"] == "Degraded") && has_text(&ready["message"])))
         });
-        told.collect()
+        reports.collect()
     }
 }
 
-/// Checks that a pause was short or was explained within `bound`. `told` lists the status writes and whether each
+/// Checks that a pause was short or was explained within `bound`. `reports` lists the status writes and whether each
 /// reported a problem.
-fn in_time(start: Instant, end: Instant, bound: Duration, told: &[(Instant, bool)]) -> bool {
+fn in_time(start: Instant, end: Instant, bound: Duration, reports: &[(Instant, bool)]) -> bool {
     let until = start + bound + LATE;
-    let before = told.iter().rfind(|(at, _)| *at <= start).is_some_and(|(_, told)| *told);
-    end <= until || before || told.iter().any(|(at, told)| *told && *at >= start && *at <= until)
+    let before = reports.iter().rfind(|(at, _)| *at <= start).is_some_and(|(_, reports)| *reports);
+    end <= until || before || reports.iter().any(|(at, reports)| *reports && *at >= start && *at <= until)
 }
 
-fn says(text: &Value) -> bool {
+fn has_text(text: &Value) -> bool {
     text.as_str().is_some_and(|text| !text.trim().is_empty())
 }
 
 /// Checks that a condition has a reason, and also a message if it reports a problem.
 fn explains(condition: &Value) -> bool {
     let well = if condition["type"] == "Reconciling" || condition["type"] == "Stalled" { "False" } else { "True" };
-    says(&condition["reason"]) && (condition["status"] == well || says(&condition["message"]))
+    has_text(&condition["reason"]) && (condition["status"] == well || has_text(&condition["message"]))
 }
 
 /// Returns the explanations that a record lacks: the cause, the evidence, the reason for each candidate's verdict, the
 /// chosen server, or the reason for a failure.
 fn unexplained(record: &Value) -> Vec<&'static str> {
     let (cause, status) = (&record["spec"]["cause"], &record["status"]);
-    let all =
-        |list: &str, field: &str| status[list].as_array().is_none_or(|list| list.iter().all(|one| says(&one[field])));
+    let all = |list: &str, field: &str| {
+        status[list].as_array().is_none_or(|list| list.iter().all(|one| has_text(&one[field])))
+    };
     let phase = |phase: &str| status["phase"] == phase;
     let forced = cause["analysis"] == "Forced" || cause["analysis"] == "Switchover";
     let seen = status["evidence"].as_array().is_some_and(|seen| !seen.is_empty()) && all("evidence", "saw");
@@ -84,12 +85,12 @@ fn unexplained(record: &Value) -> Vec<&'static str> {
     let reopened = status["newPrimary"] == status["oldPrimary"] || status["newPrimary"].is_null();
     let failed = status["steps"].as_array().into_iter().flatten().filter(|step| step["outcome"] == "Failed");
     [
-        (says(&cause["analysis"]), "the cause"),
-        (if forced { says(&cause["reason"]) } else { seen }, "the evidence"),
+        (has_text(&cause["analysis"]), "the cause"),
+        (if forced { has_text(&cause["reason"]) } else { seen }, "the evidence"),
         (all("candidates", "reason"), "the reason for a candidate's verdict"),
         (!phase("Succeeded") || reopened || chosen(), "the chosen server"),
-        (!(phase("Failed") || phase("Refused")) || says(&status["message"]), "the reason for the failure"),
-        (failed.into_iter().all(|step| says(&step["reason"])), "the reason for a failed step"),
+        (!(phase("Failed") || phase("Refused")) || has_text(&status["message"]), "the reason for the failure"),
+        (failed.into_iter().all(|step| has_text(&step["reason"])), "the reason for a failed step"),
     ]
     .into_iter()
     .filter_map(|(holds, what)| (!holds).then_some(what))
@@ -105,7 +106,7 @@ mod tests {
     fn a_long_pause_is_explained_in_time() {
         let now = Instant::now();
         let after = |ms: u64| now + Duration::from_millis(ms);
-        let in_time = |start, end, told: &[_]| in_time(start, end, Duration::from_secs(5), told);
+        let in_time = |start, end, reports: &[_]| in_time(start, end, Duration::from_secs(5), reports);
         assert!(in_time(now, after(5900), &[]), "a short pause needs no explanation");
         assert!(!in_time(now, after(9000), &[(after(7000), true)]), "the explanation came too late");
         assert!(in_time(now, after(9000), &[(after(4000), true), (after(4100), false)]));

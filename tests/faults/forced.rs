@@ -9,9 +9,9 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    judge::{Expect, Report},
+    invariants::{Expect, Report},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, SHOP, Setup, Stage},
+    testbed::{SHOP, Setup, TIMEOUT, Testbed},
 };
 
 /// Time for which clients keep using the old primary after it is replaced.
@@ -39,12 +39,12 @@ pub fn scenarios() -> Vec<Scenario> {
             "S46",
             90,
             "switchover while a proxy keeps using the old primary, which commits nothing that the new one lacks",
-            |name| stuck(name, Setup::default(), How::HandsOver),
+            |name| stuck(name, Setup::default(), How::Switchover),
         ),
     ]
 }
 
-impl Stage {
+impl Testbed {
     /// Requests a forced failover, as a user would. `to` optionally selects the new primary.
     pub async fn force(&self, name: &str, to: Option<usize>) -> anyhow::Result<()> {
         let mut spec = json!({ "clusterName": SHOP, "cause": { "analysis": "Forced", "reason": name } });
@@ -88,7 +88,7 @@ async fn takes_a_row(server: &Server) -> bool {
 #[derive(PartialEq)]
 enum How {
     /// A switchover.
-    HandsOver,
+    Switchover,
     Forced,
     /// A forced failover while clients have privileges that bypass `offline_mode` and `read_only`.
     ForcedAbove,
@@ -96,49 +96,49 @@ enum How {
 
 /// Replaces the primary while all clients keep connecting to the old one.
 async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, setup).await?;
-    let hands_over = how == How::HandsOver;
+    let mut bed = Testbed::new(&name, setup).await?;
+    let is_switchover = how == How::Switchover;
     if how == How::ForcedAbove {
-        stage.sql(0, &["GRANT SUPER, CONNECTION_ADMIN ON *.* TO 'app'@'%'"]).await?;
+        bed.sql(0, &["GRANT SUPER, CONNECTION_ADMIN ON *.* TO 'app'@'%'"]).await?;
         // Kill the clients' connections, because global privileges only apply to new connections.
         let clients = "SELECT GROUP_CONCAT(ID) FROM information_schema.PROCESSLIST WHERE USER = 'app'";
-        for id in stage.server(0).value(clients).await?.split(',') {
-            stage.sql(0, &[&format!("KILL {id}")]).await?;
+        for id in bed.server(0).value(clients).await?.split(',') {
+            bed.sql(0, &[&format!("KILL {id}")]).await?;
         }
         sleep(Duration::from_secs(2)).await;
     }
-    stage.writers.as_ref().context("the scenario has no writers")?.stick(Some(0));
-    stage.strike("move");
-    if hands_over {
-        stage.hand_over("move", 2).await?;
+    bed.writers.as_ref().context("the scenario has no writers")?.stick(Some(0));
+    bed.mark_fault("move");
+    if is_switchover {
+        bed.switch_over("move", 2).await?;
     } else {
-        stage.force("move", Some(2)).await?;
+        bed.force("move", Some(2)).await?;
     }
-    stage.failed_over(0, PATIENCE).await?;
-    ensure!(stage.primary().await? == 2, "the requested server was not promoted");
-    let (own, acknowledged, moved) = (stage.own(0).await?, stage.acknowledged(), Instant::now());
+    bed.failed_over(0, TIMEOUT).await?;
+    ensure!(bed.primary().await? == 2, "the requested server was not promoted");
+    let (own, acknowledged, moved) = (bed.own(0).await?, bed.acknowledged(), Instant::now());
     let mut refused = 0;
     while moved.elapsed() < STUCK {
-        ensure!(!takes_a_row(stage.server(0)).await, "the old primary accepted a write after it was replaced");
+        ensure!(!takes_a_row(bed.server(0)).await, "the old primary accepted a write after it was replaced");
         refused += 1;
         sleep(Duration::from_millis(100)).await;
     }
-    let (own_now, acknowledged_now) = (stage.own(0).await?, stage.acknowledged());
+    let (own_now, acknowledged_now) = (bed.own(0).await?, bed.acknowledged());
     ensure!(own == own_now, "the old primary's GTIDs grew from {own} to {own_now} after it was replaced");
     ensure!(
         acknowledged == acknowledged_now,
         "the old primary confirmed {} more writes",
         acknowledged_now - acknowledged
     );
-    if hands_over {
-        let late = stage.committed_late(0).await?;
+    if is_switchover {
+        let late = bed.committed_late(0).await?;
         ensure!(late.is_empty(), "the old primary committed {late} after the new one was chosen");
     }
-    let writers = stage.writers.as_ref().context("the scenario has no writers")?;
+    let writers = bed.writers.as_ref().context("the scenario has no writers")?;
     writers.stick(None);
     // `offline_mode` does not block privileged clients. Until `super_read_only` is set, they can commit writes that
     // only the old primary has.
     let lossy = how == How::ForcedAbove;
-    let report = stage.judge(Expect { told_s: None, lossy, ..Expect::default() }).await?;
-    Ok(report.noting(format!("{refused} inserts were rejected; the pause includes those {} s", STUCK.as_secs())))
+    let report = bed.verify(Expect { report_within_s: None, lossy, ..Expect::default() }).await?;
+    Ok(report.with_note(format!("{refused} inserts were rejected; the pause includes those {} s", STUCK.as_secs())))
 }

@@ -11,9 +11,9 @@ use tokio::{
 };
 
 use super::{
-    judge::{Expect, Report, quarantined},
+    invariants::{Expect, Report, quarantined},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 /// The large table has 2 to the power of this many rows, of 200 bytes each.
@@ -59,107 +59,108 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 /// Sets up a cluster with a table that takes seconds to alter or copy, and waits until all servers have it.
-async fn large(name: &str) -> anyhow::Result<Stage> {
-    let stage = Stage::new(name, Setup { writers: 4, rate: 25, ..Setup::default() }).await?;
+async fn large(name: &str) -> anyhow::Result<Testbed> {
+    let bed = Testbed::new(name, Setup { writers: 4, rate: 25, ..Setup::default() }).await?;
     let create = "CREATE TABLE app.big (id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY, pad CHAR(200) NOT NULL)";
-    stage.sql(0, &[create, "INSERT INTO app.big (pad) VALUES (REPEAT('x', 200))"]).await?;
+    bed.sql(0, &[create, "INSERT INTO app.big (pad) VALUES (REPEAT('x', 200))"]).await?;
     for _ in 0..DOUBLINGS {
-        stage.sql(0, &[BIG]).await?;
+        bed.sql(0, &[BIG]).await?;
     }
     let rows = (1_u32 << DOUBLINGS).to_string();
     for index in [1, 2] {
-        let there = async |stage: &Stage| Ok(stage.server(index).value(ROWS).await? == rows);
-        stage.until("the replica to have the large table", PATIENCE, there).await?;
+        let there = async |bed: &Testbed| Ok(bed.server(index).value(ROWS).await? == rows);
+        bed.until("the replica to have the large table", TIMEOUT, there).await?;
     }
-    stage.ready().await?;
-    Ok(stage)
+    bed.ready().await?;
+    Ok(bed)
 }
 
 /// Starts a statement on the primary. The returned task yields whether the client saw it succeed.
-async fn begin(stage: &Stage, statement: &'static str) -> anyhow::Result<JoinHandle<bool>> {
-    let mut session = stage.server(0).connect(Account::Baton).await?;
+async fn begin(bed: &Testbed, statement: &'static str) -> anyhow::Result<JoinHandle<bool>> {
+    let mut session = bed.server(0).connect(Account::Baton).await?;
     Ok(tokio::spawn(async move { session.query_drop(statement).await.is_ok() }))
 }
 
 async fn altering(name: String) -> anyhow::Result<Report> {
-    let mut stage = large(&name).await?;
-    let before = stage.server(0).value(COLUMNS).await?;
-    let told = begin(&stage, DDL).await?;
-    stage.quiet(1).await?;
-    stage.writes_go_on().await?;
+    let mut bed = large(&name).await?;
+    let before = bed.server(0).value(COLUMNS).await?;
+    let confirmed = begin(&bed, DDL).await?;
+    bed.quiet(1).await?;
+    bed.assert_writable().await?;
     let runs = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'ALTER TABLE app.big%'";
-    ensure!(stage.server(0).value(runs).await? == "1" && !told.is_finished(), "the ALTER TABLE finished too early");
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    ensure!(!told.await?, "the statement was confirmed to the client");
-    stage.failed_over(0, PATIENCE).await?;
-    stage.bring_back(0).await?;
+    ensure!(bed.server(0).value(runs).await? == "1" && !confirmed.is_finished(), "the ALTER TABLE finished too early");
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    ensure!(!confirmed.await?, "the statement was confirmed to the client");
+    bed.failed_over(0, TIMEOUT).await?;
+    bed.bring_back(0).await?;
     for index in 0..3 {
-        let now = stage.server(index).value(COLUMNS).await?;
+        let now = bed.server(index).value(COLUMNS).await?;
         ensure!(now == before, "server {index} has {now} columns, {before} before");
     }
-    stage.judge(Expect::default()).await
+    bed.verify(Expect::default()).await
 }
 
 /// Kills the primary after `statement` was confirmed but before the replicas have applied it. The new primary must have
 /// it, however long applying takes.
 async fn applied(name: String, statement: &'static str, shows: &'static str) -> anyhow::Result<Report> {
-    let mut stage = large(&name).await?;
-    let before = stage.server(0).value(shows).await?;
+    let mut bed = large(&name).await?;
+    let before = bed.server(0).value(shows).await?;
     let began = Instant::now();
-    ensure!(begin(&stage, statement).await?.await?, "the statement failed");
+    ensure!(begin(&bed, statement).await?.await?, "the statement failed");
     let took_ms = began.elapsed().as_millis();
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
     for index in [1, 2] {
-        ensure!(stage.server(index).value(shows).await? == before, "server {index} has applied it already");
+        ensure!(bed.server(index).value(shows).await? == before, "server {index} has applied it already");
     }
-    stage.failed_over(0, PATIENCE).await?;
-    let primary = stage.primary().await?;
-    let after = stage.server(primary).value(shows).await?;
+    bed.failed_over(0, TIMEOUT).await?;
+    let primary = bed.primary().await?;
+    let after = bed.server(primary).value(shows).await?;
     ensure!(after != before, "the new primary lacks the confirmed statement: {after}");
-    let record = stage.records().await?.pop().context("no MysqlFailover exists")?;
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!(
+    let record = bed.records().await?.pop().context("no MysqlFailover exists")?;
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { waits: true, ..Expect::default() }).await?;
+    Ok(report.with_note(format!(
         "the statement took {took_ms} ms; chosen after {} ms, writable after {} ms",
         record["timings"]["chosen"], record["timings"]["writable"]
     )))
 }
 
 async fn halfway(name: String) -> anyhow::Result<Report> {
-    let mut stage = large(&name).await?;
-    let before = stage.server(0).value(ROWS).await?;
-    let mut replica = stage.server(1).connect(Account::Baton).await?;
-    let status = stage.setup.series.words("SHOW REPLICA STATUS");
+    let mut bed = large(&name).await?;
+    let before = bed.server(0).value(ROWS).await?;
+    let mut replica = bed.server(1).connect(Account::Baton).await?;
+    let status = bed.setup.series.words("SHOW REPLICA STATUS");
     let mut received = async || -> anyhow::Result<u64> {
         let row: Option<mysql_async::Row> = replica.query_first(status.as_str()).await?;
         row.and_then(|row| row.get("Relay_Log_Space")).context("no relay log")
     };
-    stage.host(0).lose(LOSS)?;
+    bed.host(0).lose(LOSS)?;
     let base = received().await?;
-    let told = begin(&stage, BIG).await?;
+    let confirmed = begin(&bed, BIG).await?;
     let began = Instant::now();
     while received().await? < base + PART {
-        ensure!(began.elapsed() < PATIENCE, "the large transaction does not reach the replica");
+        ensure!(began.elapsed() < TIMEOUT, "the large transaction does not reach the replica");
         sleep(Duration::from_millis(2)).await;
     }
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    ensure!(!told.await?, "the statement was confirmed to the client");
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    ensure!(!confirmed.await?, "the statement was confirmed to the client");
     let part = (received().await? - base) / 1_000_000;
-    stage.failed_over(0, PATIENCE).await?;
-    let after = stage.server(stage.primary().await?).value(ROWS).await?;
+    bed.failed_over(0, TIMEOUT).await?;
+    let after = bed.server(bed.primary().await?).value(ROWS).await?;
     ensure!(
         after == before,
         "the whole transaction was replicated: the new primary has {after} rows instead of {before}"
     );
-    stage.host(0).lose(0)?;
-    stage.bring_back(0).await?;
-    let old = stage.server(0).addr().clone();
-    let kept = async |stage: &Stage| Ok(quarantined(&stage.status().await?, &old));
-    stage.until("the old primary to be quarantined", PATIENCE, kept).await?;
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report
-        .noting(format!("a replica received {part} MB; the old primary has the whole transaction and is quarantined")))
+    bed.host(0).lose(0)?;
+    bed.bring_back(0).await?;
+    let old = bed.server(0).addr().clone();
+    let kept = async |bed: &Testbed| Ok(quarantined(&bed.status().await?, &old));
+    bed.until("the old primary to be quarantined", TIMEOUT, kept).await?;
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!(
+        "a replica received {part} MB; the old primary has the whole transaction and is quarantined"
+    )))
 }

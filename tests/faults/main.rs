@@ -7,7 +7,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
 #![allow(missing_docs, unreachable_pub, clippy::print_stdout, clippy::print_stderr, reason = "a test that reports")]
 
-mod ackers;
 mod api;
 mod chains;
 mod clocks;
@@ -15,9 +14,9 @@ mod crashes;
 mod disks;
 mod explained;
 mod forced;
-mod judge;
-mod kept;
+mod invariants;
 mod long;
+mod managed;
 mod network;
 mod operators;
 mod pod;
@@ -26,11 +25,12 @@ mod preferred;
 mod primary;
 mod replicas;
 mod scenario;
+mod semi_sync;
 mod sessions;
 mod soak;
-mod stage;
 mod stalls;
 mod switchovers;
+mod testbed;
 mod tls;
 mod waits;
 mod writes;
@@ -41,8 +41,8 @@ fn all() -> Vec<Scenario> {
     let all = [
         primary::scenarios(),
         network::scenarios(),
-        ackers::scenarios(),
-        kept::scenarios(),
+        semi_sync::scenarios(),
+        managed::scenarios(),
         stalls::scenarios(),
         disks::scenarios(),
         replicas::scenarios(),

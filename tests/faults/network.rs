@@ -12,10 +12,10 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    judge::{Expect, Report},
+    invariants::{Expect, Report},
     primary::cut_off,
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 const NONE: (usize, usize) = (0, 0);
@@ -69,121 +69,121 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 async fn unreachable(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("part");
-    for pod in &stage.pods {
-        pod.host.part(&stage.ips(&[0]), Cut::Both)?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("part");
+    for pod in &bed.pods {
+        pod.host.part(&bed.ips(&[0]), Cut::Both)?;
     }
-    let told = async |stage: &Stage| Ok(stage.shows("UnreachablePrimary").await?);
-    let told_ms = stage.until("the analysis UnreachablePrimary", PATIENCE, told).await?;
-    stage.quiet(8).await?;
-    stage.writes_go_on().await?;
-    stage.heal()?;
-    stage.ready().await?;
-    let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(500.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("UnreachablePrimary after {told_ms} ms")))
+    let reported = async |bed: &Testbed| Ok(bed.shows("UnreachablePrimary").await?);
+    let reported_ms = bed.until("the analysis UnreachablePrimary", TIMEOUT, reported).await?;
+    bed.quiet(8).await?;
+    bed.assert_writable().await?;
+    bed.heal()?;
+    bed.ready().await?;
+    let report = bed.verify(Expect { failovers: NONE, pause_ms: Some(500.0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("UnreachablePrimary after {reported_ms} ms")))
 }
 
 async fn sides(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    let leader = stage.leader().await?;
-    let ackers = stage.ips(&[1, 2]);
-    let standbys: Vec<_> = stage.pods.iter().filter(|pod| pod.number != leader.number).collect();
-    let far: Vec<_> = ackers.iter().copied().chain(standbys.iter().map(|pod| pod.host.address())).collect();
-    stage.host(0).part(&far, Cut::Both)?;
-    leader.host.part(&ackers, Cut::Both)?;
-    stage.strike("part");
-    stage.unpromoted(6).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    let leader = bed.leader().await?;
+    let replica_ips = bed.ips(&[1, 2]);
+    let standbys: Vec<_> = bed.pods.iter().filter(|pod| pod.number != leader.number).collect();
+    let far: Vec<_> = replica_ips.iter().copied().chain(standbys.iter().map(|pod| pod.host.address())).collect();
+    bed.host(0).part(&far, Cut::Both)?;
+    leader.host.part(&replica_ips, Cut::Both)?;
+    bed.mark_fault("part");
+    bed.assert_no_promotion(6).await?;
     // Now cut the leader off from the API server too, so that the standby on the replicas' side takes over.
-    let far: Vec<_> = ackers.into_iter().chain([stage.outside]).collect();
+    let far: Vec<_> = replica_ips.into_iter().chain([bed.outside]).collect();
     leader.host.part(&far, Cut::Both)?;
     let lost = Instant::now();
-    stage.failed_over(0, PATIENCE).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     let took_ms = lost.elapsed().as_millis();
-    stage.writes_go_on().await?;
-    stage.heal()?;
-    let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!(
+    bed.assert_writable().await?;
+    bed.heal()?;
+    let report = bed.verify(Expect { waits: true, ..Expect::default() }).await?;
+    Ok(report.with_note(format!(
         "the pause includes 6 s without a failover; finished {took_ms} ms after the leader was cut off"
     )))
 }
 
 async fn island(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("part");
-    stage.part(&[0, 1], &[2], true)?;
-    let told = async |stage: &Stage| Ok(stage.condition("FailoverReady").await?.0 != "True");
-    let told_ms = stage.until("FailoverReady to report the partition", PATIENCE, told).await?;
-    stage.unpromoted(8).await?;
-    stage.writes_go_on().await?;
-    let (_, reason, _) = stage.condition("FailoverReady").await?;
-    ensure!(told_ms <= 5000, "FailoverReady took {told_ms} ms to become False");
-    stage.heal()?;
-    stage.ready().await?;
-    let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("FailoverReady False, {reason}, after {told_ms} ms")))
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("part");
+    bed.part(&[0, 1], &[2], true)?;
+    let reported = async |bed: &Testbed| Ok(bed.condition("FailoverReady").await?.0 != "True");
+    let reported_ms = bed.until("FailoverReady to report the partition", TIMEOUT, reported).await?;
+    bed.assert_no_promotion(8).await?;
+    bed.assert_writable().await?;
+    let (_, reason, _) = bed.condition("FailoverReady").await?;
+    ensure!(reported_ms <= 5000, "FailoverReady took {reported_ms} ms to become False");
+    bed.heal()?;
+    bed.ready().await?;
+    let report = bed.verify(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("FailoverReady False, {reason}, after {reported_ms} ms")))
 }
 
 async fn split(name: String, island: &[usize]) -> anyhow::Result<Report> {
     let setup = Setup { replicas: 4, acks: Some(2), ..Setup::default() };
-    let mut stage = Stage::new(&name, setup).await?;
+    let mut bed = Testbed::new(&name, setup).await?;
     let others: Vec<_> = (0..5).filter(|index| !island.contains(index)).collect();
-    stage.strike("part");
-    stage.part(island, &others, true)?;
+    bed.mark_fault("part");
+    bed.part(island, &others, true)?;
     if island.len() == 2 {
-        stage.failed_over(0, PATIENCE).await?;
-        stage.heal()?;
-        return stage.judge(Expect::default()).await;
+        bed.failed_over(0, TIMEOUT).await?;
+        bed.heal()?;
+        return bed.verify(Expect::default()).await;
     }
-    stage.unpromoted(8).await?;
-    stage.writes_go_on().await?;
-    stage.heal()?;
-    stage.ready().await?;
-    stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await
+    bed.assert_no_promotion(8).await?;
+    bed.assert_writable().await?;
+    bed.heal()?;
+    bed.ready().await?;
+    bed.verify(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await
 }
 
 async fn flapping(name: String) -> anyhow::Result<Report> {
     let spec = json!({ "failover": { "blockPeriod": "1h" } });
-    let mut stage = Stage::new(&name, Setup { spec, ..Setup::default() }).await?;
-    stage.strike("flap");
+    let mut bed = Testbed::new(&name, Setup { spec, ..Setup::default() }).await?;
+    bed.mark_fault("flap");
     for _ in 0..15 {
-        stage.host(0).cut(Cut::Both)?;
+        bed.host(0).cut(Cut::Both)?;
         sleep(Duration::from_secs(2)).await;
-        stage.host(0).heal()?;
+        bed.host(0).heal()?;
         sleep(Duration::from_secs(2)).await;
     }
-    stage.judge(Expect { failovers: (0, 1), ..Expect::default() }).await
+    bed.verify(Expect { failovers: (0, 1), ..Expect::default() }).await
 }
 
 async fn lossy(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("loss");
-    stage.host(0).lose(5)?;
-    stage.quiet(45).await?;
-    stage.writes_go_on().await?;
-    stage.host(0).lose(0)?;
-    stage.ready().await?;
-    stage.judge(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("loss");
+    bed.host(0).lose(5)?;
+    bed.quiet(45).await?;
+    bed.assert_writable().await?;
+    bed.host(0).lose(0)?;
+    bed.ready().await?;
+    bed.verify(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await
 }
 
 /// Returns the latencies of the confirmed inserts since the fault, in milliseconds.
-fn took(stage: &Stage) -> anyhow::Result<Sample> {
-    let history = stage.writers.as_ref().context("the scenario has no writers")?.history();
-    let told = |one: &&Attempt| one.outcome == Outcome::Acknowledged && one.start_us >= stage.since.0;
-    let all = history.attempts.iter().filter(told).map(|one| ms(one.end_us - one.start_us));
+fn took(bed: &Testbed) -> anyhow::Result<Sample> {
+    let history = bed.writers.as_ref().context("the scenario has no writers")?.history();
+    let reported = |one: &&Attempt| one.outcome == Outcome::Acknowledged && one.start_us >= bed.since.0;
+    let all = history.attempts.iter().filter(reported).map(|one| ms(one.end_us - one.start_us));
     Sample::of(all).context("no write was confirmed")
 }
 
 async fn slow(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("slow");
-    stage.host(0).slow(SLOW_KBIT)?;
-    stage.quiet(45).await?;
-    stage.writes_go_on().await?;
-    let Sample { median, max, .. } = took(&stage)?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("slow");
+    bed.host(0).slow(SLOW_KBIT)?;
+    bed.quiet(45).await?;
+    bed.assert_writable().await?;
+    let Sample { median, max, .. } = took(&bed)?;
     ensure!(median > SLOW_MS, "the link is not slow: the median insert took {median:.0} ms");
-    stage.heal()?;
-    stage.ready().await?;
-    let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("insert latency: median {median:.0} ms, maximum {max:.0} ms")))
+    bed.heal()?;
+    bed.ready().await?;
+    let report = bed.verify(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("insert latency: median {median:.0} ms, maximum {max:.0} ms")))
 }

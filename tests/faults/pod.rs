@@ -93,7 +93,7 @@ impl Pod {
             format!("POD_NAME=operator-{}", self.number),
             format!("KUBECONFIG={}", self.folder.join(format!("kubeconfig-{}", self.number)).display()),
         ];
-        environment.push(format!("BATON_STRIKE={}", self.strikes().display()));
+        environment.push(format!("BATON_STRIKE={}", self.failpoints().display()));
         // The image name is arbitrary, because no kubelet runs the Jobs.
         environment.extend(self.jobs.then(|| "BATON_JOB_IMAGE=baton".to_owned()));
         environment.extend(self.clock.iter().flat_map(Clock::environment));
@@ -104,13 +104,13 @@ impl Pod {
         Ok(())
     }
 
-    fn strikes(&self) -> PathBuf {
+    fn failpoints(&self) -> PathBuf {
         self.folder.join(format!("strikes-{}", self.number))
     }
 
     /// Arms failpoints, each of which fires once. An entry is a signal and a point, such as `KILL before:Claim`.
-    pub fn arm(&self, strikes: &[String]) -> anyhow::Result<()> {
-        Ok(std::fs::write(self.strikes(), strikes.join("\n"))?)
+    pub fn arm(&self, failpoints: &[String]) -> anyhow::Result<()> {
+        Ok(std::fs::write(self.failpoints(), failpoints.join("\n"))?)
     }
 
     /// Sets whether the process stays down after it exits.

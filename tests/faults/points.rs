@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// Situation in which the leader fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Play {
+pub enum Situation {
     /// The primary is killed.
     Dead,
     /// The primary is killed while every replica has unapplied transactions in its relay log.
@@ -50,7 +50,7 @@ pub enum Play {
 #[derive(Debug, Clone, Copy)]
 pub enum At {
     /// The leader fails at the effect in this situation.
-    In(Play),
+    In(Situation),
     /// Not covered, because no failover uses the effect.
     NotAsked,
     /// Not covered, for the given reason.
@@ -59,25 +59,25 @@ pub enum At {
 
 /// All effects, under the names that they pass to [`passing`](../../src/app/strike.rs).
 pub const EFFECTS: [(&str, At); 54] = [
-    ("Begin", At::In(Play::Dead)),
-    ("TakeOver", At::In(Play::TakeOver)),
+    ("Begin", At::In(Situation::Dead)),
+    ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
-    ("Checked", At::In(Play::Switchover)),
+    ("Checked", At::In(Situation::Switchover)),
     ("Report", At::Never("reports the progress of an operation, which the next leader resumes")),
-    ("StartJob", At::In(Play::Job)),
-    ("Leave", At::In(Play::Job)),
-    ("Withdraw", At::In(Play::Dead)),
-    ("Route", At::In(Play::Dead)),
-    ("Members", At::In(Play::Rejoin)),
+    ("StartJob", At::In(Situation::Job)),
+    ("Leave", At::In(Situation::Job)),
+    ("Withdraw", At::In(Situation::Dead)),
+    ("Route", At::In(Situation::Dead)),
+    ("Members", At::In(Situation::Rejoin)),
     ("Save:Pending", At::Never("Begin persists this phase, and the next write has a later one")),
-    ("Save:Fencing", At::In(Play::Blocked)),
-    ("Save:Choosing", At::In(Play::Short)),
-    ("Save:Promoting", At::In(Play::Dead)),
-    ("Save:Writable", At::In(Play::Dead)),
+    ("Save:Fencing", At::In(Situation::Blocked)),
+    ("Save:Choosing", At::In(Situation::Short)),
+    ("Save:Promoting", At::In(Situation::Dead)),
+    ("Save:Writable", At::In(Situation::Dead)),
     ("Save:Completing", At::NotAsked),
-    ("Save:Succeeded", At::In(Play::Dead)),
-    ("Save:Failed", At::In(Play::Back)),
-    ("Save:Refused", At::In(Play::Errant)),
+    ("Save:Succeeded", At::In(Situation::Dead)),
+    ("Save:Failed", At::In(Situation::Back)),
+    ("Save:Refused", At::In(Situation::Errant)),
     ("Look", At::Never("a probe changes nothing")),
     ("StartReplication", At::NotAsked),
     ("StopReplication", At::NotAsked),
@@ -87,27 +87,27 @@ pub const EFFECTS: [(&str, At); 54] = [
     ("PurgeBinaryLogs", At::NotAsked),
     ("FlushBinaryLogs", At::NotAsked),
     ("DelayReplication", At::NotAsked),
-    ("StopReceiver", At::In(Play::Dead)),
-    ("StartReceiver", At::In(Play::Back)),
+    ("StopReceiver", At::In(Situation::Dead)),
+    ("StartReceiver", At::In(Situation::Back)),
     ("RestartReceiver", At::NotAsked),
-    ("StartApplier", At::In(Play::Backlog)),
-    ("WaitApplied", At::In(Play::Backlog)),
-    ("BlockWrites", At::In(Play::Switchover)),
-    ("Fence", At::In(Play::Forced)),
-    ("SetReadOnly", At::In(Play::ForcedAsync)),
-    ("SemiSyncSource", At::In(Play::Dead)),
-    ("LosslessSemiSync", At::In(Play::Kept)),
-    ("Acknowledge", At::In(Play::Rejoin)),
+    ("StartApplier", At::In(Situation::Backlog)),
+    ("WaitApplied", At::In(Situation::Backlog)),
+    ("BlockWrites", At::In(Situation::Switchover)),
+    ("Fence", At::In(Situation::Forced)),
+    ("SetReadOnly", At::In(Situation::ForcedAsync)),
+    ("SemiSyncSource", At::In(Situation::Dead)),
+    ("LosslessSemiSync", At::In(Situation::Kept)),
+    ("Acknowledge", At::In(Situation::Rejoin)),
     ("LoadSemiSync", At::NotAsked),
     ("EmptyCommit", At::NotAsked),
     ("AllowConnections", At::NotAsked),
     ("SemiSyncReplica", At::NotAsked),
-    ("Claim", At::In(Play::Dead)),
-    ("WriteEpoch", At::In(Play::Dead)),
-    ("Unfence", At::In(Play::Dead)),
-    ("ForgetSource", At::In(Play::Dead)),
-    ("Repoint", At::In(Play::Dead)),
-    ("Join", At::In(Play::Switchover)),
+    ("Claim", At::In(Situation::Dead)),
+    ("WriteEpoch", At::In(Situation::Dead)),
+    ("Unfence", At::In(Situation::Dead)),
+    ("ForgetSource", At::In(Situation::Dead)),
+    ("Repoint", At::In(Situation::Dead)),
+    ("Join", At::In(Situation::Switchover)),
     ("EnforceReplicationSettings", At::NotAsked),
     ("StartFeed", At::NotAsked),
     ("ReleaseFeed", At::NotAsked),
@@ -117,28 +117,28 @@ pub const EFFECTS: [(&str, At); 54] = [
 
 /// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long
 /// as its commits hang.
-pub const OF_A_STALL: [(&str, Play); 2] = [("Fence", Play::Stalled), ("Unfence", Play::Stalled)];
+pub const OF_A_STALL: [(&str, Situation); 2] = [("Fence", Situation::Stalled), ("Unfence", Situation::Stalled)];
 
 /// Effects that are tested in a switchover: first those of every switchover, in order, then those that occur only in
 /// some.
-pub const OF_A_SWITCHOVER: [(&str, Play); 17] = [
-    ("Begin", Play::Switchover),
-    ("Claim", Play::Switchover),
-    ("Withdraw", Play::Switchover),
-    ("StopReceiver", Play::Switchover),
-    ("Join", Play::Switchover),
-    ("Save:Promoting", Play::Switchover),
-    ("WriteEpoch", Play::Switchover),
-    ("Unfence", Play::Switchover),
-    ("Route", Play::Switchover),
-    ("Save:Writable", Play::Switchover),
-    ("ForgetSource", Play::Switchover),
-    ("Repoint", Play::Switchover),
-    ("Save:Succeeded", Play::Switchover),
-    ("WaitApplied", Play::SwitchoverBehind),
-    ("Fence", Play::SwitchoverAsync),
-    ("SetReadOnly", Play::RolledBack),
-    ("Unfence", Play::RolledBack),
+pub const OF_A_SWITCHOVER: [(&str, Situation); 17] = [
+    ("Begin", Situation::Switchover),
+    ("Claim", Situation::Switchover),
+    ("Withdraw", Situation::Switchover),
+    ("StopReceiver", Situation::Switchover),
+    ("Join", Situation::Switchover),
+    ("Save:Promoting", Situation::Switchover),
+    ("WriteEpoch", Situation::Switchover),
+    ("Unfence", Situation::Switchover),
+    ("Route", Situation::Switchover),
+    ("Save:Writable", Situation::Switchover),
+    ("ForgetSource", Situation::Switchover),
+    ("Repoint", Situation::Switchover),
+    ("Save:Succeeded", Situation::Switchover),
+    ("WaitApplied", Situation::SwitchoverBehind),
+    ("Fence", Situation::SwitchoverAsync),
+    ("SetReadOnly", Situation::RolledBack),
+    ("Unfence", Situation::RolledBack),
 ];
 
 fn asked(effect: &str) -> bool {

@@ -5,9 +5,9 @@ use anyhow::ensure;
 use serde_json::json;
 
 use super::{
-    judge::{Expect, Report},
+    invariants::{Expect, Report},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -31,19 +31,19 @@ pub fn scenarios() -> Vec<Scenario> {
 /// candidate.
 async fn catches_up(name: String, rule: &'static str) -> anyhow::Result<Report> {
     let spec = json!({ "queries": { "promotionRule": rule } });
-    let mut stage = Stage::new(&name, Setup { spec, ..Setup::default() }).await?;
-    stage.foretold(2).await?;
-    stage.sql(2, &["STOP REPLICA IO_THREAD"]).await?;
-    stage.writes_go_on().await?;
-    let all = stage.value(1, "SELECT @@gtid_executed").await?;
-    let lacks = stage.value(2, &format!("SELECT GTID_SUBTRACT('{all}', @@gtid_executed)")).await?;
+    let mut bed = Testbed::new(&name, Setup { spec, ..Setup::default() }).await?;
+    bed.predicts_promotion_of(2).await?;
+    bed.sql(2, &["STOP REPLICA IO_THREAD"]).await?;
+    bed.assert_writable().await?;
+    let all = bed.value(1, "SELECT @@gtid_executed").await?;
+    let lacks = bed.value(2, &format!("SELECT GTID_SUBTRACT('{all}', @@gtid_executed)")).await?;
     ensure!(!lacks.is_empty(), "the candidate is not behind");
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.failed_over(0, PATIENCE).await?;
-    let promoted = stage.primary().await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    let promoted = bed.primary().await?;
     ensure!(promoted == 2, "server {promoted} was promoted");
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("the candidate lacked {lacks}")))
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!("the candidate lacked {lacks}")))
 }

@@ -7,7 +7,7 @@ use baton::testing::statistics::Sample;
 use futures::{FutureExt, future::LocalBoxFuture};
 use tokio::time::{Instant, timeout};
 
-use super::{judge::Report, writes::Writes};
+use super::{invariants::Report, writes::Writes};
 
 type Run = Box<dyn Fn(String) -> LocalBoxFuture<'static, anyhow::Result<Report>>>;
 

@@ -13,9 +13,9 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    judge::{Expect, Report},
+    invariants::{Expect, Report},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 const NONE: (usize, usize) = (0, 0);
@@ -34,36 +34,36 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 async fn saturated(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("full");
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("full");
     let mut idle = Vec::new();
-    let addr = stage.server(0).addr().clone();
+    let addr = bed.server(0).addr().clone();
     while let Ok(Ok(session)) = timeout(Duration::from_secs(2), Conn::new(options(&addr, Account::App))).await {
         idle.push(session);
     }
     ensure!(idle.len() > 50, "only {} connections could be opened", idle.len());
-    stage.pods[1].signal(Signal::Kill)?;
-    stage.quiet(8).await?;
+    bed.pods[1].signal(Signal::Kill)?;
+    bed.quiet(8).await?;
     let count = idle.len();
     drop(idle);
-    stage.ready().await?;
-    let report = stage.judge(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("{count} idle connections")))
+    bed.ready().await?;
+    let report = bed.verify(Expect { failovers: NONE, pause_ms: Some(1000.0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("{count} idle connections")))
 }
 
 async fn locked(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("lock");
-    let mut session = stage.server(0).connect(Account::Baton).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("lock");
+    let mut session = bed.server(0).connect(Account::Baton).await?;
     session.query_drop("FLUSH TABLES WITH READ LOCK").await?;
-    stage.quiet(5).await?;
+    bed.quiet(5).await?;
     session.query_drop("UNLOCK TABLES").await?;
-    let report = stage.judge(Expect { failovers: NONE, ..Expect::default() }).await?;
-    Ok(report.noting("the pause includes 5 s under the lock"))
+    let report = bed.verify(Expect { failovers: NONE, ..Expect::default() }).await?;
+    Ok(report.with_note("the pause includes 5 s under the lock"))
 }
 
 async fn rotated(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
     let secret = |password: &str| {
         let data = json!({ "username": "rota", "password": password,
             "replication-username": "repl", "replication-password": "repl" });
@@ -71,16 +71,16 @@ async fn rotated(name: String) -> anyhow::Result<Report> {
     };
     let make =
         ["CREATE USER 'rota'@'%' IDENTIFIED BY 'one'", "GRANT ALL PRIVILEGES ON *.* TO 'rota'@'%' WITH GRANT OPTION"];
-    stage.sql(0, &make).await?;
-    stage.kubernetes.apply("Secret", secret("one")).await?;
+    bed.sql(0, &make).await?;
+    bed.kubernetes.apply("Secret", secret("one")).await?;
     sleep(Duration::from_secs(6)).await;
-    stage.ready().await?;
-    stage.sql(0, &["ALTER USER 'rota'@'%' IDENTIFIED BY 'two'"]).await?;
+    bed.ready().await?;
+    bed.sql(0, &["ALTER USER 'rota'@'%' IDENTIFIED BY 'two'"]).await?;
     sleep(Duration::from_secs(2)).await;
-    stage.kubernetes.apply("Secret", secret("two")).await?;
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.failed_over(0, PATIENCE).await?;
-    stage.bring_back(0).await?;
-    stage.judge(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
+    bed.kubernetes.apply("Secret", secret("two")).await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    bed.bring_back(0).await?;
+    bed.verify(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
 }

@@ -9,8 +9,8 @@ use baton::testing::network::Cut;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    judge::Expect,
-    stage::{Setup, Stage},
+    invariants::Expect,
+    testbed::{Setup, Testbed},
     writes::differences,
 };
 
@@ -29,9 +29,9 @@ const GROWTH_PART: u64 = 10;
 const LONG: usize = 12;
 
 /// Seeded pseudo-random number generator.
-struct Dice(u64);
+struct Random(u64);
 
-impl Dice {
+impl Random {
     /// Returns a number from `low` to `high`, inclusive.
     fn roll(&mut self, low: u64, high: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -46,8 +46,8 @@ impl Dice {
 /// Resident memory samples of each operator process in KiB, by pod number and start count.
 type Memory = BTreeMap<(usize, u32), Vec<u64>>;
 
-fn sample(stage: &Stage, memory: &mut Memory) {
-    for pod in &stage.pods {
+fn sample(bed: &Testbed, memory: &mut Memory) {
+    for pod in &bed.pods {
         let status = pod.proc("status");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         if let Some(kib) = line.and_then(|line| line.trim().trim_end_matches(" kB").parse().ok()) {
@@ -56,70 +56,70 @@ fn sample(stage: &Stage, memory: &mut Memory) {
     }
 }
 
-async fn noise(stage: &mut Stage, dice: &mut Dice) -> anyhow::Result<&'static str> {
+async fn noise(bed: &mut Testbed, random: &mut Random) -> anyhow::Result<&'static str> {
     let until = Instant::now() + NOISE;
-    let kind = dice.roll(0, 4);
+    let kind = random.roll(0, 4);
     match kind {
         0 => {
-            for index in 0..stage.topology.servers.len() {
-                stage.host(index).lose(u32::try_from(dice.roll(1, 5))?)?;
+            for index in 0..bed.topology.servers.len() {
+                bed.host(index).lose(u32::try_from(random.roll(1, 5))?)?;
             }
             sleep(NOISE).await;
-            for index in 0..stage.topology.servers.len() {
-                stage.host(index).lose(0)?;
+            for index in 0..bed.topology.servers.len() {
+                bed.host(index).lose(0)?;
             }
         }
         1 => {
             while Instant::now() < until {
-                let index = dice.index(0, stage.topology.servers.len() - 1);
-                stage.host(index).cut(Cut::Both)?;
-                sleep(Duration::from_millis(dice.roll(20, 150))).await;
-                stage.host(index).heal()?;
-                sleep(Duration::from_millis(dice.roll(300, 800))).await;
+                let index = random.index(0, bed.topology.servers.len() - 1);
+                bed.host(index).cut(Cut::Both)?;
+                sleep(Duration::from_millis(random.roll(20, 150))).await;
+                bed.host(index).heal()?;
+                sleep(Duration::from_millis(random.roll(300, 800))).await;
             }
         }
         2 => {
-            let index = dice.index(1, stage.topology.servers.len() - 1);
-            stage.server_mut(index).crash()?;
-            sleep(Duration::from_millis(dice.roll(100, 3000))).await;
-            stage.server_mut(index).restart().await?;
+            let index = random.index(1, bed.topology.servers.len() - 1);
+            bed.server_mut(index).crash()?;
+            sleep(Duration::from_millis(random.roll(100, 3000))).await;
+            bed.server_mut(index).restart().await?;
         }
         3 => {
-            let pod = dice.index(0, stage.pods.len() - 1);
-            stage.pods[pod].host.cut(Cut::Both)?;
-            sleep(Duration::from_millis(dice.roll(1000, 15_000))).await;
-            stage.heal()?;
+            let pod = random.index(0, bed.pods.len() - 1);
+            bed.pods[pod].host.cut(Cut::Both)?;
+            sleep(Duration::from_millis(random.roll(1000, 15_000))).await;
+            bed.heal()?;
         }
         _ => {
-            for pod in &stage.pods {
-                pod.host.part(&[stage.outside], Cut::Both)?;
+            for pod in &bed.pods {
+                pod.host.part(&[bed.outside], Cut::Both)?;
             }
-            sleep(Duration::from_millis(dice.roll(200, 3000))).await;
-            stage.heal()?;
+            sleep(Duration::from_millis(random.roll(200, 3000))).await;
+            bed.heal()?;
         }
     }
     Ok(["packet loss", "link outages", "restart of a replica", "operator cut off", "API server outage"][kind as usize])
 }
 
 /// Runs a quiet interval and returns the number of API server writes in it, excluding Lease renewals.
-async fn calm(stage: &mut Stage, memory: &mut Memory) -> anyhow::Result<usize> {
-    stage.heal()?;
-    stage.ready().await?;
+async fn quiet_interval(bed: &mut Testbed, memory: &mut Memory) -> anyhow::Result<usize> {
+    bed.heal()?;
+    bed.ready().await?;
     sleep(SETTLE).await;
     let since = Instant::now();
-    let mut seen = stage.status().await?;
+    let mut seen = bed.status().await?;
     while since.elapsed() < CALM {
         sleep(Duration::from_millis(500)).await;
-        let now = stage.status().await?;
-        let mut said = Vec::new();
-        differences("", &seen, &now, &mut said);
-        for one in said {
+        let now = bed.status().await?;
+        let mut summary = Vec::new();
+        differences("", &seen, &now, &mut summary);
+        for one in summary {
             println!("  {one}");
         }
         seen = now;
     }
-    sample(stage, memory);
-    let mut writes = stage.written();
+    sample(bed, memory);
+    let mut writes = bed.written();
     writes.retain(|one| one.at >= since);
     for one in &writes {
         println!("  API write in a quiet interval: {:?}", one.call);
@@ -130,32 +130,32 @@ async fn calm(stage: &mut Stage, memory: &mut Memory) -> anyhow::Result<usize> {
 /// Runs the soak test for `hours` with the faults that `seed` determines, and prints the results.
 pub async fn run(hours: f64, seed: u64) {
     println!("seed {seed}");
-    let result = soak(Duration::from_secs_f64(hours * 3600.0), Dice(seed)).await;
+    let result = soak(Duration::from_secs_f64(hours * 3600.0), Random(seed)).await;
     result.unwrap_or_else(|error| panic!("FAILED with seed {seed}: {error:#}"));
 }
 
-async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
-    let mut stage = Stage::new("soak", Setup { rate: 10, ..Setup::default() }).await?;
+async fn soak(length: Duration, mut random: Random) -> anyhow::Result<()> {
+    let mut bed = Testbed::new("soak", Setup { rate: 10, ..Setup::default() }).await?;
     let (mut memory, mut kinds) = (Memory::new(), BTreeMap::<&str, u32>::new());
     let (mut calm_writes, mut calms) = (0, 0);
-    stage.strike("soak");
+    bed.mark_fault("soak");
     let started = Instant::now();
     while started.elapsed() < length {
         for _ in 0..ROUNDS {
-            let kind = noise(&mut stage, &mut dice).await?;
+            let kind = noise(&mut bed, &mut random).await?;
             *kinds.entry(kind).or_default() += 1;
-            sample(&stage, &mut memory);
-            let records = stage.records().await?;
-            let logs = stage.logs();
+            sample(&bed, &mut memory);
+            let records = bed.records().await?;
+            let logs = bed.logs();
             ensure!(records.is_empty(), "an unnecessary failover started after {kind}: {}; {logs}", records[0]);
         }
-        let writes = calm(&mut stage, &mut memory).await?;
+        let writes = quiet_interval(&mut bed, &mut memory).await?;
         (calm_writes, calms) = (calm_writes + writes, calms + 1);
         println!("{:.0} s: {kinds:?}, {writes} API writes in the quiet interval", started.elapsed().as_secs_f64());
     }
     let minutes = started.elapsed().as_secs_f64() / 60.0;
-    let operators = stage.pods.len();
-    let report = stage.judge(Expect { failovers: (0, 0), ..Expect::default() }).await?;
+    let operators = bed.pods.len();
+    let report = bed.verify(Expect { failovers: (0, 0), ..Expect::default() }).await?;
     println!("soak of {minutes:.1} minutes: {kinds:?}");
     println!(
         "unnecessary failovers {}, confirmed rows {}, lost {}, longest write pause {:.0} ms, {calm_writes} API writes in {calms} quiet intervals of {} s",
@@ -165,7 +165,7 @@ async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
         report.pause_ms,
         CALM.as_secs()
     );
-    let grown = judge_memory(&memory, operators)?;
+    let grown = memory_growth(&memory, operators)?;
     ensure!(calm_writes == 0, "{calm_writes} API writes in quiet intervals");
     ensure!(grown.is_empty(), "memory grows: {}", grown.join(", "));
     Ok(())
@@ -173,7 +173,7 @@ async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
 
 /// Returns the processes whose mean memory use grew from the second third of their samples to the last third. Evaluates
 /// every process with enough samples, and always the longest-lived process of each operator.
-fn judge_memory(memory: &Memory, operators: usize) -> anyhow::Result<Vec<String>> {
+fn memory_growth(memory: &Memory, operators: usize) -> anyhow::Result<Vec<String>> {
     let mut grown = Vec::new();
     for number in 0..operators {
         let of = || memory.iter().filter(|((pod, _), _)| *pod == number);
@@ -183,13 +183,13 @@ fn judge_memory(memory: &Memory, operators: usize) -> anyhow::Result<Vec<String>
             let third = samples.len() / 3;
             let mean = |part: &[u64]| part.iter().sum::<u64>() / u64::try_from(part.len().max(1)).unwrap_or(1);
             let (first, last) = (mean(&samples[third..2 * third]), mean(&samples[2 * third..]));
-            let said = format!(
+            let summary = format!(
                 "operator {number}, start {start}: {} samples, {first} KiB in the second third, {last} KiB in the last",
                 samples.len()
             );
-            println!("memory of {said}");
+            println!("memory of {summary}");
             if third > 0 && last > first + (first / GROWTH_PART).max(GROWTH_KIB) {
-                grown.push(said);
+                grown.push(summary);
             }
         }
     }
@@ -202,16 +202,16 @@ fn memory_growth_is_detected_in_every_operator() {
     let grows: Vec<u64> = (0..30).map(|sample| 40_000 + 1000 * sample).collect();
     let memory =
         |second: &Vec<u64>| Memory::from([((0, 1), flat.clone()), ((1, 3), second.clone()), ((1, 4), vec![1])]);
-    assert!(judge_memory(&memory(&flat), 2).unwrap().is_empty());
-    assert_eq!(judge_memory(&memory(&grows), 2).unwrap().len(), 1);
-    assert!(judge_memory(&memory(&flat), 3).is_err(), "the third operator was never sampled");
+    assert!(memory_growth(&memory(&flat), 2).unwrap().is_empty());
+    assert_eq!(memory_growth(&memory(&grows), 2).unwrap().len(), 1);
+    assert!(memory_growth(&memory(&flat), 3).is_err(), "the third operator was never sampled");
 }
 
 #[test]
 fn seed_determines_the_random_sequence() {
     let rolls = |seed| {
-        let mut dice = Dice(seed);
-        (0..20).map(|_| dice.roll(0, 4)).collect::<Vec<_>>()
+        let mut random = Random(seed);
+        (0..20).map(|_| random.roll(0, 4)).collect::<Vec<_>>()
     };
     assert_eq!(rolls(7), rolls(7));
     assert_ne!(rolls(7), rolls(8));

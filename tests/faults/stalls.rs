@@ -16,9 +16,9 @@ use tokio::{
 
 use super::{
     disks::volumes,
-    judge::{Expect, Report, is_writable, quarantined},
+    invariants::{Expect, Report, is_writable, quarantined},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 /// Maximum time until the new primary is writable in a forced failover, in milliseconds.
@@ -80,8 +80,8 @@ pub struct Frozen {
 }
 
 impl Frozen {
-    pub async fn now(stage: &Stage, index: usize) -> anyhow::Result<Self> {
-        let server = stage.server(index);
+    pub async fn now(bed: &Testbed, index: usize) -> anyhow::Result<Self> {
+        let server = bed.server(index);
         let mount = format!("--mount=/proc/{}/ns/mnt", server.pid().unwrap_or_default());
         let folder = server.value("SELECT @@datadir").await?;
         run("nsenter", &[&mount, "--", "fsfreeze", "-f", &folder])?;
@@ -96,12 +96,12 @@ impl Drop for Frozen {
 }
 
 async fn stalled(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, volumes(&[1])).await?;
-    stage.strike("stall");
-    let frozen = Frozen::now(&stage, 0).await?;
-    stage.failed_over(0, PATIENCE).await?;
+    let mut bed = Testbed::new(&name, volumes(&[1])).await?;
+    bed.mark_fault("stall");
+    let frozen = Frozen::now(&bed, 0).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     drop(frozen);
-    stage.judge(Expect::default()).await
+    bed.verify(Expect::default()).await
 }
 
 /// An insert whose client, unlike the writers, waits indefinitely. `answer` yields whether the commit was confirmed.
@@ -111,10 +111,10 @@ struct Patient {
 }
 
 impl Patient {
-    async fn all(stage: &Stage) -> anyhow::Result<Vec<Self>> {
+    async fn all(bed: &Testbed) -> anyhow::Result<Vec<Self>> {
         let mut all = Vec::new();
         for row in 0..PATIENT {
-            let mut session = stage.server(0).connect(Account::App).await?;
+            let mut session = bed.server(0).connect(Account::App).await?;
             let insert = format!("INSERT INTO app.writes (run, writer, seq) VALUES (0, {row}, 1)");
             let answer = tokio::spawn(async move { session.query_drop(insert).await.is_ok() });
             all.push(Self { row, answer });
@@ -124,14 +124,14 @@ impl Patient {
 
     /// Checks that the current primary has each of these inserts that was confirmed. Returns the number of confirmed
     /// ones.
-    async fn kept(all: Vec<Self>, stage: &Stage) -> anyhow::Result<usize> {
+    async fn kept(all: Vec<Self>, bed: &Testbed) -> anyhow::Result<usize> {
         let mut acknowledged = 0;
         for Self { row, answer } in all {
-            let told = timeout(PATIENCE, answer).await.context("a commit got no response")??;
-            acknowledged += usize::from(told);
+            let confirmed = timeout(TIMEOUT, answer).await.context("a commit got no response")??;
+            acknowledged += usize::from(confirmed);
             let found = format!("SELECT COUNT(*) FROM app.writes WHERE run = 0 AND writer = {row}");
-            let found = stage.server(stage.primary().await?).value(&found).await?;
-            ensure!(!told || found == "1", "the new primary lacks a waiting commit that was confirmed");
+            let found = bed.server(bed.primary().await?).value(&found).await?;
+            ensure!(!confirmed || found == "1", "the new primary lacks a waiting commit that was confirmed");
         }
         Ok(acknowledged)
     }
@@ -139,29 +139,29 @@ impl Patient {
 
 /// Thaws the stalled disk while the leader is frozen at `point` of the failover.
 async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, volumes(&[1])).await?;
-    let leader = stage.leader().await?.number;
-    stage.pods[leader].arm(&[format!("STOP {point}")])?;
-    stage.strike("stall");
-    let frozen = Frozen::now(&stage, 0).await?;
-    let patient = Patient::all(&stage).await?;
-    let struck = async |stage: &Stage| Ok(stage.pods[leader].is_frozen());
-    stage.until(&format!("the leader to freeze at failpoint {point}"), PATIENCE, struck).await?;
-    let record = stage.records().await?.pop().context("no MysqlFailover exists")?;
+    let mut bed = Testbed::new(&name, volumes(&[1])).await?;
+    let leader = bed.leader().await?.number;
+    bed.pods[leader].arm(&[format!("STOP {point}")])?;
+    bed.mark_fault("stall");
+    let frozen = Frozen::now(&bed, 0).await?;
+    let patient = Patient::all(&bed).await?;
+    let is_stopped = async |bed: &Testbed| Ok(bed.pods[leader].is_frozen());
+    bed.until(&format!("the leader to freeze at failpoint {point}"), TIMEOUT, is_stopped).await?;
+    let record = bed.records().await?.pop().context("no MysqlFailover exists")?;
     ensure!(record["timings"]["writable"].is_null(), "the new primary was already writable: {record}");
     ensure!(shows_stall(&record), "the failover's evidence does not report hanging commits: {}", record["evidence"]);
     drop(frozen);
     sleep(Duration::from_millis(300)).await;
-    stage.pods[leader].signal(Signal::Continue)?;
-    stage.failed_over(0, PATIENCE).await?;
-    let fenced = async |stage: &Stage| Ok(!is_writable(stage.server(0)).await?);
-    stage.until("the old primary to be fenced", Duration::from_secs(5), fenced).await?;
-    let acknowledged = Patient::kept(patient, &stage).await?;
-    let left = quarantined(&stage.status().await?, stage.server(0).addr());
-    let report = stage.judge(Expect::default()).await?;
+    bed.pods[leader].signal(Signal::Continue)?;
+    bed.failed_over(0, TIMEOUT).await?;
+    let fenced = async |bed: &Testbed| Ok(!is_writable(bed.server(0)).await?);
+    bed.until("the old primary to be fenced", Duration::from_secs(5), fenced).await?;
+    let acknowledged = Patient::kept(patient, &bed).await?;
+    let left = quarantined(&bed.status().await?, bed.server(0).addr());
+    let report = bed.verify(Expect::default()).await?;
     let left = if left { "quarantined" } else { "not quarantined" };
     let phase = record["phase"].as_str().unwrap_or_default();
-    Ok(report.noting(format!(
+    Ok(report.with_note(format!(
         "the disk recovered in phase {phase}; {acknowledged} of {PATIENT} waiting commits were confirmed; the old primary is {left}"
     )))
 }
@@ -169,16 +169,16 @@ async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
 /// Forces a failover of a stalled primary. The operator must not wait for the hung server: fencing must finish at once,
 /// and the new primary must be writable soon after.
 async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, setup).await?;
-    let frozen = Frozen::now(&stage, 0).await?;
-    let shown = async |stage: &Stage| stage.shows("StalledPrimary").await;
-    stage.until("the analysis StalledPrimary", PATIENCE, shown).await?;
-    stage.quiet(8).await?;
-    stage.strike("force");
-    stage.force("stalls", None).await?;
-    stage.failed_over(0, PATIENCE).await?;
+    let mut bed = Testbed::new(&name, setup).await?;
+    let frozen = Frozen::now(&bed, 0).await?;
+    let shown = async |bed: &Testbed| bed.shows("StalledPrimary").await;
+    bed.until("the analysis StalledPrimary", TIMEOUT, shown).await?;
+    bed.quiet(8).await?;
+    bed.mark_fault("force");
+    bed.force("stalls", None).await?;
+    bed.failed_over(0, TIMEOUT).await?;
     drop(frozen);
-    let record = stage.records().await?.pop().unwrap_or_default();
+    let record = bed.records().await?.pop().unwrap_or_default();
     let asked = |step: &Value| step["step"] == "SetReadOnly" && step["server"] == record["oldPrimary"];
     let steps = record["steps"].as_array().cloned().unwrap_or_default();
     ensure!(!steps.iter().any(asked), "SetReadOnly ran on the stalled primary: {steps:?}");
@@ -188,7 +188,8 @@ async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
         fenced_ms < 1000 && writable_ms < FORCED_MS,
         "fenced after {fenced_ms} ms, writable after {writable_ms} ms"
     );
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report
-        .noting(format!("fenced after {fenced_ms} ms, writable after {writable_ms} ms; the pause includes the stall")))
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!(
+        "fenced after {fenced_ms} ms, writable after {writable_ms} ms; the pause includes the stall"
+    )))
 }

@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     api::lose_api,
-    judge::{Expect, LEADER_MS, Report, is_writable},
+    invariants::{Expect, LEADER_MS, Report, is_writable},
     operators::frozen,
     scenario::{Scenario, scenario},
-    stage::{SHOP, Setup, Stage},
+    testbed::{SHOP, Setup, Testbed},
 };
 
 /// Target (p99) for the write pause of a switchover without faults, in milliseconds.
@@ -23,20 +23,20 @@ pub const BLOCK_MS: f64 = 500.0;
 /// out after half a second and then avoids that server for at least two seconds.
 const HELD_MS: f64 = 3500.0;
 /// Timeout for a switchover to report its result.
-const TOLD: Duration = Duration::from_secs(30);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn scenarios() -> Vec<Scenario> {
     let old = |series| Setup { series, acks: None, ..Setup::default() };
     vec![
-        scenario("S01", 90, "switchover to the requested server", |name| hands_over(name, Setup::default())),
+        scenario("S01", 90, "switchover to the requested server", |name| plain_switchover(name, Setup::default())),
         scenario("S01-5.6", 90, "like S01, MySQL 5.6.24, asynchronous", move |name| {
-            hands_over(name, old(Series::Mysql56))
+            plain_switchover(name, old(Series::Mysql56))
         }),
         scenario("S01-mariadb", 90, "like S01, MariaDB 10.11, asynchronous", move |name| {
-            hands_over(name, old(Series::MariaDb1011))
+            plain_switchover(name, old(Series::MariaDb1011))
         }),
         scenario("S01-mariadb-acks", 90, "like S01, MariaDB 10.11, semi-sync", |name| {
-            hands_over(name, Setup { series: Series::MariaDb1011, ..Setup::default() })
+            plain_switchover(name, Setup { series: Series::MariaDb1011, ..Setup::default() })
         }),
         scenario("S01-back", 90, "switchover to a replica and back", there_and_back),
         scenario("S02", 90, "a long-running statement would block all writers: refused, and writes continue", |name| {
@@ -57,15 +57,15 @@ pub fn scenarios() -> Vec<Scenario> {
             "S36",
             120,
             "the API server is lost after writes are blocked: the old primary is writable before the Lease expires",
-            |name| unheard(name, false),
+            |name| api_lost(name, false),
         ),
-        scenario("S36-behind", 120, "like S36, and the target still lacks transactions", |name| unheard(name, true)),
+        scenario("S36-behind", 120, "like S36, and the target still lacks transactions", |name| api_lost(name, true)),
     ]
 }
 
-impl Stage {
+impl Testbed {
     /// Creates a MysqlSwitchover to the server `to`, as a user would.
-    pub async fn hand_over(&self, name: &str, to: usize) -> anyhow::Result<()> {
+    pub async fn switch_over(&self, name: &str, to: usize) -> anyhow::Result<()> {
         let spec = json!({ "clusterName": SHOP, "to": self.server(to).addr().to_string(), "reason": name });
         let request = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": { "name": name }, "spec": spec });
@@ -73,18 +73,18 @@ impl Stage {
     }
 
     /// Waits for the MysqlSwitchover `name` to finish and returns its status.
-    pub async fn handed_over(&self, name: &str) -> anyhow::Result<Value> {
-        let status = async |stage: &Self| {
+    pub async fn switchover_finished(&self, name: &str) -> anyhow::Result<Value> {
+        let status = async |bed: &Self| {
             let found =
-                stage.kubernetes.get("MysqlSwitchover", name).await?.context("the MysqlSwitchover does not exist")?;
+                bed.kubernetes.get("MysqlSwitchover", name).await?.context("the MysqlSwitchover does not exist")?;
             anyhow::Ok(found.data.get("status").cloned().unwrap_or_default())
         };
         let ends = ["Succeeded", "RolledBack", "Failed", "Refused"];
-        let ended = async |stage: &Self| {
-            let status = status(stage).await?;
+        let ended = async |bed: &Self| {
+            let status = status(bed).await?;
             Ok(ends.iter().any(|end| status["phase"] == *end))
         };
-        self.until(&format!("MysqlSwitchover {name} to finish"), TOLD, ended).await?;
+        self.until(&format!("MysqlSwitchover {name} to finish"), FINISH_TIMEOUT, ended).await?;
         status(self).await
     }
 }
@@ -92,155 +92,155 @@ impl Stage {
 /// Checks that a switchover ended in `phase` and, unless it succeeded, has a message.
 pub fn ended(status: &Value, phase: &str) -> anyhow::Result<()> {
     ensure!(status["phase"] == phase, "expected {phase}: {status}");
-    let says = status["message"].as_str().is_some_and(|message| !message.is_empty());
-    ensure!(phase == "Succeeded" || says, "the MysqlSwitchover has no message: {status}");
+    let has_message = status["message"].as_str().is_some_and(|message| !message.is_empty());
+    ensure!(phase == "Succeeded" || has_message, "the MysqlSwitchover has no message: {status}");
     Ok(())
 }
 
-async fn hands_over(name: String, setup: Setup) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, setup).await?;
-    stage.strike("switchover");
-    stage.hand_over("drill", 2).await?;
-    let status = stage.handed_over("drill").await?;
+async fn plain_switchover(name: String, setup: Setup) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, setup).await?;
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
+    let status = bed.switchover_finished("drill").await?;
     ended(&status, "Succeeded")?;
-    stage.until("the status to show the new primary", TOLD, async |stage| Ok(stage.primary().await? == 2)).await?;
+    bed.until("the status to show the new primary", FINISH_TIMEOUT, async |bed| Ok(bed.primary().await? == 2)).await?;
     let block_ms = status["writeBlockMs"].as_i64().context("the MysqlSwitchover has no writeBlockMs")?;
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("writeBlockMs is {block_ms}")))
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!("writeBlockMs is {block_ms}")))
 }
 
 async fn there_and_back(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    stage.strike("switchover");
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    bed.mark_fault("switchover");
     for (drill, to) in [("there", 1), ("back", 0)] {
-        stage.hand_over(drill, to).await?;
-        ended(&stage.handed_over(drill).await?, "Succeeded")?;
-        stage.ready().await?;
+        bed.switch_over(drill, to).await?;
+        ended(&bed.switchover_finished(drill).await?, "Succeeded")?;
+        bed.ready().await?;
     }
-    stage.judge(Expect { failovers: (2, 2), ..Expect::default() }).await
+    bed.verify(Expect { failovers: (2, 2), ..Expect::default() }).await
 }
 
 /// Requests a switchover while a long write runs on the primary. The write starts before the request or, if `late`,
 /// after the preflight checks have passed.
 async fn busy(name: String, late: bool) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    let leader = stage.leader().await?.number;
-    let mut session = stage.server(0).connect(Account::App).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    let leader = bed.leader().await?.number;
+    let mut session = bed.server(0).connect(Account::App).await?;
     if late {
-        stage.pods[leader].arm(&["STOP after:Claim".to_owned()])?;
-        stage.strike("switchover");
-        stage.hand_over("drill", 2).await?;
-        frozen(&stage, leader, "after:Claim").await?;
+        bed.pods[leader].arm(&["STOP after:Claim".to_owned()])?;
+        bed.mark_fault("switchover");
+        bed.switch_over("drill", 2).await?;
+        frozen(&bed, leader, "after:Claim").await?;
     }
     let long = "UPDATE app.writes SET seq = seq + SLEEP(12) LIMIT 1";
     let statement = tokio::spawn(async move { session.query_drop(long).await });
     if late {
         // Keep the statement too young for the check for long-running statements.
         sleep(Duration::from_millis(300)).await;
-        stage.pods[leader].signal(Signal::Continue)?;
+        bed.pods[leader].signal(Signal::Continue)?;
     } else {
         sleep(Duration::from_secs(2)).await;
-        stage.strike("switchover");
-        stage.hand_over("drill", 2).await?;
+        bed.mark_fault("switchover");
+        bed.switch_over("drill", 2).await?;
     }
-    let status = stage.handed_over("drill").await?;
+    let status = bed.switchover_finished("drill").await?;
     ensure!(!statement.is_finished(), "the long-running statement finished before the switchover");
     ended(&status, if late { "RolledBack" } else { "Refused" })?;
     statement.abort();
     let pause_ms = late.then_some(HELD_MS);
-    let report = stage.judge(Expect { failovers: (0, 0), pause_ms, ..Expect::default() }).await?;
-    Ok(report.noting(format!("message: {}", status["message"].as_str().unwrap_or_default())))
+    let report = bed.verify(Expect { failovers: (0, 0), pause_ms, ..Expect::default() }).await?;
+    Ok(report.with_note(format!("message: {}", status["message"].as_str().unwrap_or_default())))
 }
 
 async fn behind(name: String) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    let mut session = stage.server(2).connect(Account::Baton).await?;
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    let mut session = bed.server(2).connect(Account::Baton).await?;
     session.query_drop("LOCK TABLES app.writes READ").await?;
     sleep(Duration::from_secs(6)).await;
-    stage.strike("switchover");
-    stage.hand_over("drill", 2).await?;
-    let status = stage.handed_over("drill").await?;
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
+    let status = bed.switchover_finished("drill").await?;
     ended(&status, "Refused")?;
     session.query_drop("UNLOCK TABLES").await?;
-    let report = stage.judge(Expect { failovers: (0, 0), ..Expect::default() }).await?;
-    Ok(report.noting(format!("message: {}", status["message"].as_str().unwrap_or_default())))
+    let report = bed.verify(Expect { failovers: (0, 0), ..Expect::default() }).await?;
+    Ok(report.with_note(format!("message: {}", status["message"].as_str().unwrap_or_default())))
 }
 
 /// Kills server `who` just after writes are blocked on the old primary. The target of the switchover is server 2.
 async fn dies(name: String, who: usize) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    let leader = stage.leader().await?.number;
-    stage.pods[leader].arm(&["STOP after:BlockWrites".to_owned()])?;
-    stage.strike("switchover");
-    stage.hand_over("drill", 2).await?;
-    frozen(&stage, leader, "after:BlockWrites").await?;
-    stage.server_mut(who).crash()?;
-    stage.pods[leader].signal(Signal::Continue)?;
-    let status = stage.handed_over("drill").await?;
-    let goes_on = who != 0;
-    ended(&status, if goes_on { "RolledBack" } else { "Succeeded" })?;
-    stage.writes_go_on().await?;
-    stage.bring_back(who).await?;
-    let failovers = if goes_on { (0, 0) } else { (1, 1) };
-    stage.judge(Expect { failovers, ..Expect::default() }).await
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    let leader = bed.leader().await?.number;
+    bed.pods[leader].arm(&["STOP after:BlockWrites".to_owned()])?;
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
+    frozen(&bed, leader, "after:BlockWrites").await?;
+    bed.server_mut(who).crash()?;
+    bed.pods[leader].signal(Signal::Continue)?;
+    let status = bed.switchover_finished("drill").await?;
+    let rolled_back = who != 0;
+    ended(&status, if rolled_back { "RolledBack" } else { "Succeeded" })?;
+    bed.assert_writable().await?;
+    bed.bring_back(who).await?;
+    let failovers = if rolled_back { (0, 0) } else { (1, 1) };
+    bed.verify(Expect { failovers, ..Expect::default() }).await
 }
 
 /// Cuts off the API server just after writes are blocked on the old primary, so that the leader can neither persist the
 /// record nor renew its Lease. The target is server 2. If `behind`, it lacks the latest writes.
-async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
-    let mut stage = Stage::new(&name, Setup::default()).await?;
-    let leader = stage.leader().await?.number;
+async fn api_lost(name: String, behind: bool) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    let leader = bed.leader().await?.number;
     let points: &[&str] = if behind { &["after:Claim", "after:BlockWrites"] } else { &["after:BlockWrites"] };
-    stage.pods[leader].arm(&points.iter().map(|point| format!("STOP {point}")).collect::<Vec<_>>())?;
-    stage.strike("switchover");
-    stage.hand_over("drill", 2).await?;
+    bed.pods[leader].arm(&points.iter().map(|point| format!("STOP {point}")).collect::<Vec<_>>())?;
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
     if behind {
-        frozen(&stage, leader, "after:Claim").await?;
+        frozen(&bed, leader, "after:Claim").await?;
         // Partition the target only now. It must catch up first, or the operator would never block writes on the old
         // primary.
-        stage.part(&[0], &[2], false)?;
-        stage.writes_go_on().await?;
-        stage.pods[leader].signal(Signal::Continue)?;
+        bed.part(&[0], &[2], false)?;
+        bed.assert_writable().await?;
+        bed.pods[leader].signal(Signal::Continue)?;
     }
-    frozen(&stage, leader, "after:BlockWrites").await?;
-    lose_api(&stage)?;
-    ensure!(!is_writable(stage.server(0)).await?, "the old primary is still writable after BlockWrites");
-    stage.pods[leader].signal(Signal::Continue)?;
-    let back_ms = given_back(&stage).await?;
-    stage.writes_go_on().await?;
+    frozen(&bed, leader, "after:BlockWrites").await?;
+    lose_api(&bed)?;
+    ensure!(!is_writable(bed.server(0)).await?, "the old primary is still writable after BlockWrites");
+    bed.pods[leader].signal(Signal::Continue)?;
+    let back_ms = wait_for_rollback(&bed).await?;
+    bed.assert_writable().await?;
 
-    stage.heal()?;
+    bed.heal()?;
     // The next leader must not restart the switchover.
-    ended(&stage.handed_over("drill").await?, "RolledBack")?;
-    stage.ready().await?;
-    stage.hand_over("again", 1).await?;
-    ended(&stage.handed_over("again").await?, "Succeeded")?;
-    let expect = Expect { pause_ms: Some(LEADER_MS), told_s: None, ..Expect::default() };
-    let report = stage.judge(expect).await?;
-    Ok(report.noting(format!("writable again {back_ms} ms after the API server was lost")))
+    ended(&bed.switchover_finished("drill").await?, "RolledBack")?;
+    bed.ready().await?;
+    bed.switch_over("again", 1).await?;
+    ended(&bed.switchover_finished("again").await?, "Succeeded")?;
+    let expect = Expect { pause_ms: Some(LEADER_MS), report_within_s: None, ..Expect::default() };
+    let report = bed.verify(expect).await?;
+    Ok(report.with_note(format!("writable again {back_ms} ms after the API server was lost")))
 }
 
 /// Observes the servers until the Lease expires, and returns the milliseconds until the old primary was writable again.
 /// Fails if another server becomes writable, because that promotion could not have been persisted.
-async fn given_back(stage: &Stage) -> anyhow::Result<u128> {
-    let (lost, over) = (Instant::now(), lease_ends(stage).await?);
+async fn wait_for_rollback(bed: &Testbed) -> anyhow::Result<u128> {
+    let (lost, over) = (Instant::now(), lease_ends(bed).await?);
     let mut back_ms = None;
     while Timestamp::now() < over {
         for index in [1, 2] {
-            let opened = matches!(is_writable(stage.server(index)).await, Ok(true));
-            ensure!(!opened, "server {index} is writable, but no promotion was persisted; {}", stage.logs());
+            let opened = matches!(is_writable(bed.server(index)).await, Ok(true));
+            ensure!(!opened, "server {index} is writable, but no promotion was persisted; {}", bed.logs());
         }
-        if back_ms.is_none() && matches!(is_writable(stage.server(0)).await, Ok(true)) {
+        if back_ms.is_none() && matches!(is_writable(bed.server(0)).await, Ok(true)) {
             back_ms = Some(lost.elapsed().as_millis());
         }
         sleep(Duration::from_millis(50)).await;
     }
-    back_ms.with_context(|| format!("the Lease has expired, and the old primary is still read-only; {}", stage.logs()))
+    back_ms.with_context(|| format!("the Lease has expired, and the old primary is still read-only; {}", bed.logs()))
 }
 
 /// Returns the time at which the Lease expires unless it is renewed.
-async fn lease_ends(stage: &Stage) -> anyhow::Result<Timestamp> {
-    let lease = stage.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
+async fn lease_ends(bed: &Testbed) -> anyhow::Result<Timestamp> {
+    let lease = bed.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
     let spec = &lease.data["spec"];
     let renewed: Timestamp = spec["renewTime"].as_str().context("the Lease has no renewTime")?.parse()?;
     let seconds = spec["leaseDurationSeconds"].as_u64().context("the Lease has no duration")?;

@@ -10,9 +10,9 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{
-    judge::{Expect, Report},
+    invariants::{Expect, Report},
     scenario::{Scenario, scenario},
-    stage::{PATIENCE, Setup, Stage},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 /// Validity period of a certificate that expires during a scenario.
@@ -27,15 +27,15 @@ enum Wrong {
 
 pub fn scenarios() -> Vec<Scenario> {
     let one = "the primary's certificate";
-    let (told, then) = ("no failover, and Ready reports TlsMismatch", "then the primary dies and is replaced");
+    let (reported, then) = ("no failover, and Ready reports TlsMismatch", "then the primary dies and is replaced");
     vec![
-        scenario("F50-tls-expired", 120, &format!("{one} expires: {told}; {then}, and TLS stays on"), |name| {
+        scenario("F50-tls-expired", 120, &format!("{one} expires: {reported}; {then}, and TLS stays on"), |name| {
             primary(name, Wrong::Expired)
         }),
         scenario(
             "F50-tls-name",
             120,
-            &format!("{one} is for another name: {told}; {then}, and TLS stays on"),
+            &format!("{one} is for another name: {reported}; {then}, and TLS stays on"),
             |name| primary(name, Wrong::Name),
         ),
         scenario(
@@ -99,20 +99,20 @@ impl Authority {
 }
 
 /// Sets up a cluster in which the replicas and Baton use TLS and verify the server's identity.
-async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
-    let (mut stage, authority) = (Stage::new(name, Setup::default()).await?, Authority::new()?);
-    let servers = 0..stage.topology.servers.len();
+async fn verified(name: &str) -> anyhow::Result<(Testbed, Authority)> {
+    let (mut bed, authority) = (Testbed::new(name, Setup::default()).await?, Authority::new()?);
+    let servers = 0..bed.topology.servers.len();
     for index in servers.clone() {
-        let host = stage.server(index).addr().host().to_owned();
+        let host = bed.server(index).addr().host().to_owned();
         authority.certify(&host, None)?;
         let options = authority.options(&host);
         for (option, file) in &options {
-            stage.sql(index, &[&format!("SET GLOBAL ssl_{option} = '{file}'")]).await?;
+            bed.sql(index, &[&format!("SET GLOBAL ssl_{option} = '{file}'")]).await?;
         }
         // Keep the certificate after a restart.
-        stage.server_mut(index).add_options(options.map(|(option, file)| format!("--ssl-{option}={file}")));
+        bed.server_mut(index).add_options(options.map(|(option, file)| format!("--ssl-{option}={file}")));
         // Disable the session cache, because a client that resumes a TLS session does not verify the certificate again.
-        stage.sql(index, &["SET GLOBAL ssl_session_cache_mode = OFF", "ALTER INSTANCE RELOAD TLS"]).await?;
+        bed.sql(index, &["SET GLOBAL ssl_session_cache_mode = OFF", "ALTER INSTANCE RELOAD TLS"]).await?;
     }
     let file = authority.file("ca.pem");
     let tls = format!(
@@ -120,24 +120,24 @@ async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
         file.display()
     );
     for index in [1, 2] {
-        stage.sql(index, &["STOP REPLICA", &tls, "START REPLICA"]).await?;
+        bed.sql(index, &["STOP REPLICA", &tls, "START REPLICA"]).await?;
     }
     let data = json!({ "ca.crt": std::fs::read_to_string(file)? });
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "ca" }, "stringData": data });
-    stage.kubernetes.apply("Secret", secret).await?;
-    stage.configure(&json!({ "tls": { "mode": "VerifyIdentity", "caSecretName": "ca" } })).await?;
+    bed.kubernetes.apply("Secret", secret).await?;
+    bed.configure(&json!({ "tls": { "mode": "VerifyIdentity", "caSecretName": "ca" } })).await?;
     sleep(Duration::from_secs(2)).await;
     for index in servers.clone() {
-        hang_up(&stage, index).await?;
+        hang_up(&bed, index).await?;
     }
-    stage.ready().await?;
+    bed.ready().await?;
     for index in servers {
-        let plain = stage.server(index).value(&sessions("= 'TCP/IP'")).await?;
-        let encrypted = stage.server(index).value(&sessions("= 'SSL/TLS'")).await?;
+        let plain = bed.server(index).value(&sessions("= 'TCP/IP'")).await?;
+        let encrypted = bed.server(index).value(&sessions("= 'SSL/TLS'")).await?;
         // The only unencrypted session must be the test's own.
         ensure!(plain == "1" && encrypted != "0", "{plain} unencrypted sessions, {encrypted} with TLS");
     }
-    Ok((stage, authority))
+    Ok((bed, authority))
 }
 
 fn sessions(kind: &str) -> String {
@@ -147,88 +147,88 @@ fn sessions(kind: &str) -> String {
 }
 
 /// Kills Baton's sessions on a server, which forces it to reconnect.
-async fn hang_up(stage: &Stage, index: usize) -> anyhow::Result<()> {
+async fn hang_up(bed: &Testbed, index: usize) -> anyhow::Result<()> {
     let list =
         "SELECT GROUP_CONCAT(id) FROM information_schema.processlist WHERE user = 'baton' AND id <> CONNECTION_ID()";
-    let ids = stage.server(index).value(list).await?;
+    let ids = bed.server(index).value(list).await?;
     for id in ids.split(',').filter(|id| !id.is_empty()) {
         // The session may already have ended.
-        let _ended = stage.server(index).query(&format!("KILL {id}")).await;
+        let _ended = bed.server(index).query(&format!("KILL {id}")).await;
     }
     Ok(())
 }
 
 /// Installs a defective certificate on `servers`, waits until it would have expired, and forces Baton to reconnect.
-async fn present(stage: &Stage, authority: &Authority, servers: &[usize], wrong: Wrong) -> anyhow::Result<()> {
+async fn present(bed: &Testbed, authority: &Authority, servers: &[usize], wrong: Wrong) -> anyhow::Result<()> {
     for index in servers {
-        authority.certify(stage.server(*index).addr().host(), Some(wrong))?;
-        stage.sql(*index, &["ALTER INSTANCE RELOAD TLS"]).await?;
+        authority.certify(bed.server(*index).addr().host(), Some(wrong))?;
+        bed.sql(*index, &["ALTER INSTANCE RELOAD TLS"]).await?;
     }
     sleep(VALID + Duration::from_secs(1)).await;
     for index in servers {
-        hang_up(stage, *index).await?;
+        hang_up(bed, *index).await?;
     }
     Ok(())
 }
 
 /// Waits until `Ready` is False with the reason `TlsMismatch`, and returns the elapsed milliseconds.
-async fn told(stage: &Stage) -> anyhow::Result<u128> {
-    let told = async |stage: &Stage| {
-        let (status, reason, _) = stage.condition("Ready").await?;
+async fn reported(bed: &Testbed) -> anyhow::Result<u128> {
+    let reported = async |bed: &Testbed| {
+        let (status, reason, _) = bed.condition("Ready").await?;
         Ok(status == "False" && reason == "TlsMismatch")
     };
-    stage.until("Ready to report TlsMismatch", PATIENCE, told).await
+    bed.until("Ready to report TlsMismatch", TIMEOUT, reported).await
 }
 
 /// Checks that every remaining replica still uses TLS and verifies its source's certificate.
-async fn still_checked(stage: &Stage) -> anyhow::Result<()> {
+async fn still_checked(bed: &Testbed) -> anyhow::Result<()> {
     let status = "SELECT CONCAT_WS(' ', SSL_ALLOWED, SSL_VERIFY_SERVER_CERTIFICATE) \
                   FROM performance_schema.replication_connection_configuration";
-    let primary = stage.primary().await?;
+    let primary = bed.primary().await?;
     for index in [1, 2].into_iter().filter(|index| *index != primary) {
-        let found = stage.server(index).value(status).await?;
+        let found = bed.server(index).value(status).await?;
         ensure!(found == "YES YES", "SSL_ALLOWED and SSL_VERIFY_SERVER_CERTIFICATE on server {index} are {found:?}");
     }
     Ok(())
 }
 
 async fn primary(name: String, wrong: Wrong) -> anyhow::Result<Report> {
-    let (mut stage, authority) = verified(&name).await?;
-    present(&stage, &authority, &[0], wrong).await?;
-    let told_ms = told(&stage).await?;
-    let (.., message) = stage.condition("Ready").await?;
-    stage.quiet(8).await?;
-    stage.writes_go_on().await?;
-    let (.., now) = stage.condition("Ready").await?;
+    let (mut bed, authority) = verified(&name).await?;
+    present(&bed, &authority, &[0], wrong).await?;
+    let reported_ms = reported(&bed).await?;
+    let (.., message) = bed.condition("Ready").await?;
+    bed.quiet(8).await?;
+    bed.assert_writable().await?;
+    let (.., now) = bed.condition("Ready").await?;
     ensure!(now == message, "the Ready message changed from {message:?} to {now:?}");
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.failed_over(0, PATIENCE).await?;
-    still_checked(&stage).await?;
-    authority.certify(stage.server(0).addr().host(), None)?;
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect::default()).await?;
-    Ok(report.noting(format!("reported after {told_ms} ms: {}", message.replace('|', "/"))))
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    still_checked(&bed).await?;
+    authority.certify(bed.server(0).addr().host(), None)?;
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect::default()).await?;
+    Ok(report.with_note(format!("reported after {reported_ms} ms: {}", message.replace('|', "/"))))
 }
 
 async fn all(name: String) -> anyhow::Result<Report> {
-    let (mut stage, authority) = verified(&name).await?;
-    present(&stage, &authority, &[0, 1, 2], Wrong::Expired).await?;
-    let told_ms = told(&stage).await?;
-    stage.quiet(5).await?;
-    stage.writes_go_on().await?;
-    stage.strike("kill");
-    stage.server_mut(0).crash()?;
-    stage.unpromoted(5).await?;
+    let (mut bed, authority) = verified(&name).await?;
+    present(&bed, &authority, &[0, 1, 2], Wrong::Expired).await?;
+    let reported_ms = reported(&bed).await?;
+    bed.quiet(5).await?;
+    bed.assert_writable().await?;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.assert_no_promotion(5).await?;
     for index in [0, 1, 2] {
-        authority.certify(stage.server(index).addr().host(), None)?;
+        authority.certify(bed.server(index).addr().host(), None)?;
     }
     for index in [1, 2] {
-        stage.sql(index, &["ALTER INSTANCE RELOAD TLS"]).await?;
+        bed.sql(index, &["ALTER INSTANCE RELOAD TLS"]).await?;
     }
-    stage.failed_over(0, PATIENCE).await?;
-    still_checked(&stage).await?;
-    stage.bring_back(0).await?;
-    let report = stage.judge(Expect { waits: true, ..Expect::default() }).await?;
-    Ok(report.noting(format!("reported after {told_ms} ms; the pause includes 5 s without a valid certificate")))
+    bed.failed_over(0, TIMEOUT).await?;
+    still_checked(&bed).await?;
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { waits: true, ..Expect::default() }).await?;
+    Ok(report.with_note(format!("reported after {reported_ms} ms; the pause includes 5 s without a valid certificate")))
 }

@@ -6,9 +6,9 @@ use anyhow::bail;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::stage::{PATIENCE, SHOP, Stage};
+use super::testbed::{SHOP, TIMEOUT, Testbed};
 
-impl Stage {
+impl Testbed {
     /// Waits until `holds` returns true, and returns the elapsed milliseconds.
     pub async fn until(
         &self,
@@ -35,20 +35,20 @@ impl Stage {
     }
 
     /// Waits until the `FailoverReady` condition predicts that this server would be promoted.
-    pub async fn foretold(&self, index: usize) -> anyhow::Result<()> {
+    pub async fn predicts_promotion_of(&self, index: usize) -> anyhow::Result<()> {
         let wanted = format!("{} would be promoted", self.server(index).addr());
-        let told = async |stage: &Self| Ok(stage.condition("FailoverReady").await?.2.contains(&wanted));
-        self.until(&format!("FailoverReady to report that {wanted}"), PATIENCE, told).await?;
+        let reported = async |bed: &Self| Ok(bed.condition("FailoverReady").await?.2.contains(&wanted));
+        self.until(&format!("FailoverReady to report that {wanted}"), TIMEOUT, reported).await?;
         Ok(())
     }
 
     /// Waits until a failover away from `old` has succeeded.
     pub async fn failed_over(&self, old: usize, bound: Duration) -> anyhow::Result<()> {
         let old = self.server(old).addr().to_string();
-        let done = async |stage: &Self| {
-            let records = stage.records().await?;
+        let done = async |bed: &Self| {
+            let records = bed.records().await?;
             let moved = records.last().is_some_and(|record| record["phase"] == "Succeeded");
-            let status = stage.status().await?;
+            let status = bed.status().await?;
             Ok(moved && status["primary"].as_str().is_some_and(|primary| primary != old))
         };
         self.until(&format!("a failover from {old}"), bound, done).await?;
@@ -70,7 +70,7 @@ impl Stage {
     }
 
     /// Checks for `seconds` that no server is promoted. Failovers may start and fail.
-    pub async fn unpromoted(&self, seconds: u64) -> anyhow::Result<()> {
+    pub async fn assert_no_promotion(&self, seconds: u64) -> anyhow::Result<()> {
         let before = self.promotions().await?;
         let started = Instant::now();
         while started.elapsed() < Duration::from_secs(seconds) {

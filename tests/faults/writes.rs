@@ -9,7 +9,7 @@ use baton::testing::{
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::stage::{PATIENCE, Stage};
+use super::testbed::{TIMEOUT, Testbed};
 
 /// Time without writes after which the cluster counts as settled. Routine writes follow each other at intervals of a
 /// second.
@@ -28,7 +28,7 @@ pub struct Writes {
     pub events: usize,
 }
 
-impl Stage {
+impl Testbed {
     /// Restarts a failed server and records the time of the first such restart.
     pub async fn bring_back(&mut self, index: usize) -> anyhow::Result<()> {
         self.returned.get_or_insert_with(Instant::now);
@@ -47,7 +47,7 @@ impl Stage {
     pub async fn settled(&self) {
         let started = Instant::now();
         let rests = |all: &[Written]| all.last().is_none_or(|last| last.at.elapsed() > QUIET);
-        while !rests(&self.written()) && started.elapsed() < PATIENCE {
+        while !rests(&self.written()) && started.elapsed() < TIMEOUT {
             sleep(Duration::from_millis(100)).await;
         }
     }
@@ -97,8 +97,8 @@ fn named(call: &Call) -> String {
     format!("{verb} {resource}/{name}{part}")
 }
 
-/// Appends the differences between two JSON values to `said`, ignoring `metadata`.
-pub fn differences(place: &str, old: &Value, new: &Value, said: &mut Vec<String>) {
+/// Appends the differences between two JSON values to `found`, ignoring `metadata`.
+pub fn differences(place: &str, old: &Value, new: &Value, found: &mut Vec<String>) {
     let parts = |value: &Value| match value {
         Value::Object(parts) => parts.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
         Value::Array(parts) => parts.iter().enumerate().map(|(key, value)| (key.to_string(), value.clone())).collect(),
@@ -109,11 +109,11 @@ pub fn differences(place: &str, old: &Value, new: &Value, said: &mut Vec<String>
     }
     let (before, after) = (parts(old), parts(new));
     if before.is_empty() && after.is_empty() && old != new {
-        said.push(format!("{place}: {} became {}", short(old), short(new)));
+        found.push(format!("{place}: {} became {}", short(old), short(new)));
     }
     for key in before.keys().chain(after.keys().filter(|key| !before.contains_key(*key))) {
         let (old, new) = (before.get(key).unwrap_or(&Value::Null), after.get(key).unwrap_or(&Value::Null));
-        differences(&format!("{place}/{key}"), old, new, said);
+        differences(&format!("{place}/{key}"), old, new, found);
     }
 }
 

@@ -29,7 +29,7 @@ use baton::{
 };
 
 /// Checks that no replica is promoted if each of two replicas has a transaction from the primary that the other lacks.
-pub fn two_sets_that_each_have_something() -> bool {
+pub fn diverged_replicas_block_promotion() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     for (name, numbers) in [("r1", "1-100:102"), ("r2", "1-101")] {
         let seen = &mut cluster.server(name).observation;
@@ -45,7 +45,7 @@ pub fn two_sets_that_each_have_something() -> bool {
 
 /// Checks that a single refused probe of the primary does not trigger a failover, even if the replicas have lost their
 /// source.
-pub fn one_failed_look() -> bool {
+pub fn one_failed_probe_causes_no_failover() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.advance(100);
@@ -93,36 +93,36 @@ fn outcome(replicas: &[(&str, &str, &str)]) -> Result<Chosen, NoCandidate> {
 }
 
 /// Checks that the replica that received more transactions wins over the one that executed more.
-pub fn what_was_only_received() -> bool {
+pub fn received_transactions_count() -> bool {
     outcome(&[("r1", "1-100", "1-100"), ("r2", "1-90", "1-101")]).is_ok_and(|chosen| chosen.set.count() == 101)
 }
 
 /// Checks that the promoted GTID set is the largest one, even if the preferred replica is behind.
-pub fn a_preferred_server_that_is_behind() -> bool {
+pub fn largest_gtid_set_is_promoted() -> bool {
     outcome(&[("r1", "1-100", "1-100"), ("r2", "1-101", "1-101")]).is_ok_and(|chosen| chosen.set.count() == 101)
 }
 
 /// Checks that an empty replica is not promoted if the primary had transactions, even if it is the only reachable one.
-pub fn a_server_without_transactions() -> bool {
+pub fn empty_replica_is_not_promoted() -> bool {
     outcome(&[("r1", "", "")]).is_err()
 }
 
 /// Checks that a Job whose lease renewal was answered late stops acting before another executor may take over.
-pub fn a_renewal_that_took_long() -> bool {
+pub fn late_renewal_does_not_extend_the_lease() -> bool {
     let (started, answered) = (Mono(1000), Mono(1900));
     let until = Right::claimed(Timing::FAST, started, answered).until();
     until.is_none_or(|until| until < started.plus_ms(Timing::FAST.lease_ms()))
 }
 
 /// Checks that a Job's executor lease cannot be taken over until its full duration has passed since the last renewal.
-pub fn a_claim_that_is_alive() -> bool {
+pub fn valid_executor_lease_is_not_taken_over() -> bool {
     let hold = Hold { version: "1".to_owned(), patience_ms: 3000, reason: String::new() };
     !overdue(&hold, Mono(1000), Mono(3999)) && overdue(&hold, Mono(1000), Mono(4000))
 }
 
 /// Checks that three failovers within the cooldown period block the next one, even if the new primary's process is
 /// known to be dead.
-pub fn one_failover_after_the_other() -> bool {
+pub fn three_failovers_block_the_next() -> bool {
     let past = |name: &str, age_ms| Past {
         name: name.to_owned(),
         phase: Phase::Succeeded,
@@ -140,7 +140,7 @@ pub fn one_failover_after_the_other() -> bool {
 }
 
 /// Checks that a primary that restarted read-only is not made writable while a replica has a transaction that it lacks.
-pub fn a_closed_primary_that_lacks_something() -> bool {
+pub fn incomplete_primary_stays_read_only() -> bool {
     let found = |more: bool| {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
         policy.failover.read_only = Mode::Automatic;
@@ -186,7 +186,7 @@ fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
 }
 
 /// Checks that an old primary is not rebuilt before its errant transactions are exported.
-pub fn a_rebuild_before_the_export() -> bool {
+pub fn rebuild_waits_for_the_export() -> bool {
     let one = Quarantined {
         server: addr("x"),
         version: Version::mysql(9, 7, 4),
@@ -201,7 +201,7 @@ pub fn a_rebuild_before_the_export() -> bool {
 
 /// Checks that an old primary without semi-sync is not rebuilt, because its errant transactions may have been confirmed
 /// to clients.
-pub fn a_rebuild_that_discards_what_was_acknowledged() -> bool {
+pub fn rebuild_keeps_possibly_confirmed_writes() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     let old = &mut cluster.server("p").observation;
     old.executed = transactions(1, 103);

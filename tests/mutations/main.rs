@@ -15,18 +15,18 @@
 )]
 
 mod cases;
-mod decided;
+mod deadline;
 mod drive;
-mod gap;
+mod failed_steps;
 #[path = "../mysql/hung.rs"]
 mod hung;
-mod late;
 #[path = "../../crates/baton-core/tests/model/recovery/missed.rs"]
 mod missed;
-mod routed;
+mod pause;
+mod routing;
+mod server_checks;
 #[path = "../mysql/setup.rs"]
 mod setup;
-mod switched;
 #[path = "../../crates/baton-engine/tests/cluster/task.rs"]
 mod task;
 #[path = "../../crates/baton-engine/tests/simulation/world.rs"]
@@ -59,35 +59,59 @@ type Case = (Rule, &'static str, fn() -> bool);
 
 /// Rules that have a dedicated check.
 const CASES: &[Case] = &[
-    (Rule::GapVoids, "gap::a_death_that_only_a_gap_made_long", gap::a_death_that_only_a_gap_made_long),
-    (Rule::InTime, "late::a_word_that_waited_for_a_real_server", late::a_word_that_waited_for_a_real_server),
-    (Rule::ServerDeadline, "decided::a_claim_that_has_ended", decided::a_claim_that_has_ended),
-    (Rule::ServerDecides, "decided::a_server_that_was_not_judged", decided::a_server_that_was_not_judged),
-    (Rule::WithdrawFirst, "routed::a_route_that_cannot_be_withdrawn", routed::a_route_that_cannot_be_withdrawn),
-    (Rule::WritesStopFirst, "switched::a_primary_that_may_accept_writes", switched::a_primary_that_may_accept_writes),
-    (Rule::HandsOverAll, "switched::a_transaction_that_is_missing", switched::a_transaction_that_is_missing),
+    (Rule::GapVoids, "pause::operator_pause_is_not_primary_downtime", pause::operator_pause_is_not_primary_downtime),
+    (Rule::InTime, "deadline::expired_statement_is_not_executed", deadline::expired_statement_is_not_executed),
     (
-        Rule::OpenedStays,
-        "switched::a_server_that_may_have_been_written_to",
-        switched::a_server_that_may_have_been_written_to,
+        Rule::ServerDeadline,
+        "server_checks::expired_promotion_lock_keeps_read_only",
+        server_checks::expired_promotion_lock_keeps_read_only,
     ),
-    (Rule::NoWayBack, "switched::an_epoch_that_may_be_written", switched::an_epoch_that_may_be_written),
-    (Rule::TakenBackFirst, "switched::a_record_that_says_it_is_dead", switched::a_record_that_says_it_is_dead),
-    (Rule::Incomparable, "cases::two_sets_that_each_have_something", cases::two_sets_that_each_have_something),
-    (Rule::LooksTwice, "cases::one_failed_look", cases::one_failed_look),
-    (Rule::ReceivedCounts, "cases::what_was_only_received", cases::what_was_only_received),
-    (Rule::LargestWins, "cases::a_preferred_server_that_is_behind", cases::a_preferred_server_that_is_behind),
-    (Rule::ClaimValidity, "cases::a_renewal_that_took_long", cases::a_renewal_that_took_long),
-    (Rule::ClaimExpires, "cases::a_claim_that_is_alive", cases::a_claim_that_is_alive),
-    (Rule::FailoverBudget, "cases::one_failover_after_the_other", cases::one_failover_after_the_other),
-    (Rule::ReopenProof, "cases::a_closed_primary_that_lacks_something", cases::a_closed_primary_that_lacks_something),
-    (Rule::SavedFirst, "cases::a_rebuild_before_the_export", cases::a_rebuild_before_the_export),
+    (
+        Rule::ServerDecides,
+        "server_checks::rebuild_rejects_a_different_server",
+        server_checks::rebuild_rejects_a_different_server,
+    ),
+    (Rule::WithdrawFirst, "routing::promotion_waits_for_route_removal", routing::promotion_waits_for_route_removal),
+    (
+        Rule::WritesStopFirst,
+        "failed_steps::promotion_waits_until_writes_are_blocked",
+        failed_steps::promotion_waits_until_writes_are_blocked,
+    ),
+    (
+        Rule::HandsOverAll,
+        "failed_steps::missing_transaction_causes_rollback",
+        failed_steps::missing_transaction_causes_rollback,
+    ),
+    (Rule::OpenedStays, "failed_steps::no_abort_after_possible_writes", failed_steps::no_abort_after_possible_writes),
+    (
+        Rule::NoWayBack,
+        "failed_steps::no_rollback_after_possible_epoch_write",
+        failed_steps::no_rollback_after_possible_epoch_write,
+    ),
+    (Rule::TakenBackFirst, "failed_steps::rollback_is_persisted_first", failed_steps::rollback_is_persisted_first),
+    (Rule::Incomparable, "cases::diverged_replicas_block_promotion", cases::diverged_replicas_block_promotion),
+    (Rule::LooksTwice, "cases::one_failed_probe_causes_no_failover", cases::one_failed_probe_causes_no_failover),
+    (Rule::ReceivedCounts, "cases::received_transactions_count", cases::received_transactions_count),
+    (Rule::LargestWins, "cases::largest_gtid_set_is_promoted", cases::largest_gtid_set_is_promoted),
+    (
+        Rule::ClaimValidity,
+        "cases::late_renewal_does_not_extend_the_lease",
+        cases::late_renewal_does_not_extend_the_lease,
+    ),
+    (
+        Rule::ClaimExpires,
+        "cases::valid_executor_lease_is_not_taken_over",
+        cases::valid_executor_lease_is_not_taken_over,
+    ),
+    (Rule::FailoverBudget, "cases::three_failovers_block_the_next", cases::three_failovers_block_the_next),
+    (Rule::ReopenProof, "cases::incomplete_primary_stays_read_only", cases::incomplete_primary_stays_read_only),
+    (Rule::SavedFirst, "cases::rebuild_waits_for_the_export", cases::rebuild_waits_for_the_export),
     (
         Rule::Unacknowledged,
-        "cases::a_rebuild_that_discards_what_was_acknowledged",
-        cases::a_rebuild_that_discards_what_was_acknowledged,
+        "cases::rebuild_keeps_possibly_confirmed_writes",
+        cases::rebuild_keeps_possibly_confirmed_writes,
     ),
-    (Rule::EmptyIsReset, "cases::a_server_without_transactions", cases::a_server_without_transactions),
+    (Rule::EmptyIsReset, "cases::empty_replica_is_not_promoted", cases::empty_replica_is_not_promoted),
 ];
 
 /// The seed that detected a disabled rule, with the number of seeds tried and the violation message.
@@ -134,7 +158,7 @@ fn search(rule: Rule, most: usize) -> Option<Caught> {
 }
 
 /// Returns whether a dedicated check detects that its rule is disabled.
-fn noticed(rule: Rule, holds: fn() -> bool) -> bool {
+fn detects(rule: Rule, holds: fn() -> bool) -> bool {
     assert!(holds(), "{}: the dedicated test fails with all rules enabled", rule.name());
     switch_off(Some(rule));
     let held = holds();
@@ -157,31 +181,31 @@ fn disabling_any_safety_rule_is_detected() {
         return one(rule, seed.parse().unwrap());
     }
     let most = std::env::var("BATON_SEEDS").map_or(SEEDS, |text| text.parse().unwrap());
-    let (mut page, mut unnoticed) = (String::from(HEAD), Vec::new());
+    let (mut page, mut undetected) = (String::from(HEAD), Vec::new());
     for rule in Rule::ALL.iter().copied().filter(|rule| wanted.as_deref().is_none_or(|name| name == rule.name())) {
         let (name, began) = (rule.name(), Instant::now());
         let covered = COVERED.iter().find(|(covered, _)| *covered == rule).map(|(_, why)| *why);
         let case = CASES.iter().find(|(of, ..)| *of == rule);
-        let case = case.filter(|(_, _, holds)| noticed(rule, *holds)).map(|(_, name, _)| format!("`{name}`"));
-        let told = case.or_else(|| {
+        let case = case.filter(|(_, _, holds)| detects(rule, *holds)).map(|(_, name, _)| format!("`{name}`"));
+        let detected_by = case.or_else(|| {
             let caught = search(rule, covered.map_or(most, |_| most / 10));
             caught.map(|Caught { seed, tried, words }| format!("{words} (seed {seed}, after {tried})"))
         });
         let model = missed::MISSED.iter().find(|(missed, _)| *missed == rule);
         let model = model.map(|(_, broken)| format!("`crates/baton-core/tests/model`: {broken}"));
-        let told: Vec<_> = told.or(covered.map(str::to_owned)).into_iter().chain(model).collect();
-        if told.is_empty() {
-            unnoticed.push(name);
+        let detected_by: Vec<_> = detected_by.or(covered.map(str::to_owned)).into_iter().chain(model).collect();
+        if detected_by.is_empty() {
+            undetected.push(name);
         }
-        let told = told.join("; ");
-        println!("{name}: {told}; {:.1} s", began.elapsed().as_secs_f64());
+        let detected_by = detected_by.join("; ");
+        println!("{name}: {detected_by}; {:.1} s", began.elapsed().as_secs_f64());
         let (number, place, about) = (rule.number(), rule.place(), rule.about());
-        writeln!(page, "| {name} | {number} | `{place}` | {about} | {told} |").unwrap();
+        writeln!(page, "| {name} | {number} | `{place}` | {about} | {detected_by} |").unwrap();
     }
     if std::env::var_os("BATON_BLESS").is_some() && wanted.is_none() {
         fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/safety-rules.md"), page).unwrap();
     }
-    assert!(unnoticed.is_empty(), "no test detects that these rules are disabled: {unnoticed:?}");
+    assert!(undetected.is_empty(), "no test detects that these rules are disabled: {undetected:?}");
 }
 
 const HEAD: &str = "\

@@ -23,7 +23,7 @@ pub const SHOP: &str = "shop";
 /// Name of the Service that points to the primary.
 const SERVICE: &str = "shop-primary";
 /// Timeout for everything whose duration the scenario does not test.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which the cluster must be `FailoverReady` before a fault.
 const STEADY: Duration = Duration::from_secs(2);
 
@@ -97,7 +97,7 @@ impl Setup {
 }
 
 /// The running servers, operators and writers of a scenario.
-pub struct Stage {
+pub struct Testbed {
     // Fields are dropped in declaration order, which is the required shutdown order.
     pub pods: Vec<Arc<Pod>>,
     pub writers: Option<Writers>,
@@ -116,7 +116,7 @@ pub struct Stage {
     _folder: Folder,
 }
 
-impl Stage {
+impl Testbed {
     /// Starts the environment and waits until the cluster is ready for failover.
     pub async fn new(name: &str, setup: Setup) -> anyhow::Result<Self> {
         let namespace = format!("faults-{}-{}", name.to_lowercase().replace([':', '.'], "-"), std::process::id());
@@ -138,12 +138,12 @@ impl Stage {
             if number == 0 {
                 // Ensure that operator 0 becomes the leader.
                 let led = |lease: &kube::core::DynamicObject| holder(lease).is_some();
-                kubernetes.wait("Lease", "baton", "held", PATIENCE, led).await?;
+                kubernetes.wait("Lease", "baton", "held", TIMEOUT, led).await?;
             }
         }
         let config = Config { writers: setup.writers, rate: setup.rate, ..Config::new(topology.addresses()) };
         let since = (0, Instant::now());
-        let mut stage = Self {
+        let mut bed = Self {
             pods,
             writers: None,
             topology,
@@ -157,8 +157,8 @@ impl Stage {
             name: name.to_owned(),
             _folder: folder,
         };
-        stage.open().await.with_context(|| stage.logs())?;
-        Ok(stage)
+        bed.open().await.with_context(|| bed.logs())?;
+        Ok(bed)
     }
 
     /// Applies the MysqlCluster from the setup, with the additional spec fields in `more`.
@@ -179,7 +179,7 @@ impl Stage {
         self.ready().await?;
         if self.setup.writers > 0 {
             let writers = Writers::start(self.config.clone()).await?;
-            if !writers.acknowledged(100, PATIENCE).await {
+            if !writers.acknowledged(100, TIMEOUT).await {
                 bail!("writers cannot write before the fault");
             }
             self.writers = Some(writers);
@@ -199,8 +199,8 @@ impl Stage {
             if !cluster.as_ref().is_some_and(ready) {
                 since = Instant::now();
             }
-            if started.elapsed() > PATIENCE {
-                bail!("not FailoverReady within {} s: {}", PATIENCE.as_secs(), self.kubernetes.state_of(SHOP).await);
+            if started.elapsed() > TIMEOUT {
+                bail!("not FailoverReady within {} s: {}", TIMEOUT.as_secs(), self.kubernetes.state_of(SHOP).await);
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -208,7 +208,7 @@ impl Stage {
     }
 
     /// Records the name and the time of the fault that the caller injects now.
-    pub fn strike(&mut self, what: &str) {
+    pub fn mark_fault(&mut self, what: &str) {
         let at_us = self.writers.as_ref().map_or(0, |writers| writers.mark(what));
         (self.since, self.fault) = ((at_us, Instant::now()), what.to_owned());
     }
@@ -290,9 +290,9 @@ impl Stage {
     }
 
     /// Checks that clients can write, by waiting for 50 more confirmed rows.
-    pub async fn writes_go_on(&self) -> anyhow::Result<()> {
+    pub async fn assert_writable(&self) -> anyhow::Result<()> {
         let writers = self.writers.as_ref().context("the scenario has no writers")?;
-        if writers.acknowledged(50, PATIENCE).await { Ok(()) } else { bail!("clients cannot write; {}", self.logs()) }
+        if writers.acknowledged(50, TIMEOUT).await { Ok(()) } else { bail!("clients cannot write; {}", self.logs()) }
     }
 
     /// Executes statements in order on a server. They are written for the newest MySQL and translated to the server's

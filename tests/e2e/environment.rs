@@ -64,10 +64,10 @@ impl Node {
     pub async fn healthy(&self) {
         let fine = || async {
             acknowledge_all().await;
-            let (cluster, led_to) = (cluster().await, endpoints(SERVICE).await);
-            let led = led_to.iter().map(|ip| format!("{ip}:3306")).eq(cluster["status"]["primary"].as_str());
-            let instead = || format!("the Service points to {led_to:?}, status {}", cluster["status"]);
-            (led && is_healthy(&cluster)).then_some(()).ok_or_else(instead)
+            let (cluster, routed_to) = (cluster().await, endpoints(SERVICE).await);
+            let routed = routed_to.iter().map(|ip| format!("{ip}:3306")).eq(cluster["status"]["primary"].as_str());
+            let instead = || format!("the Service points to {routed_to:?}, status {}", cluster["status"]);
+            (routed && is_healthy(&cluster)).then_some(()).ok_or_else(instead)
         };
         until("a healthy cluster of four servers", HEALTHY_DEADLINE, fine).await;
     }
@@ -140,8 +140,8 @@ pub async fn kubectl(words: &[&str]) -> String {
 /// Runs a command with `input` on stdin, asserts that it succeeds and returns its stdout.
 pub async fn run(program: &str, words: &[&str], input: &str) -> String {
     let output = attempt(program, words, input).await;
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{program} {}: {}: {said}", words.join(" "), output.status);
+    let error_output = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{program} {}: {}: {error_output}", words.join(" "), output.status);
     String::from_utf8(output.stdout).unwrap()
 }
 

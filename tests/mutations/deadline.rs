@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use super::hung::{BUDGET, did};
 
 /// Checks that the server does not execute the expired statement when it resumes.
-pub fn a_word_that_waited_for_a_real_server() -> bool {
+pub fn expired_statement_is_not_executed() -> bool {
     Runtime::new().unwrap().block_on(async {
         let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
         let (done, _) = did(&mut topology, BUDGET * 2).await;

@@ -23,15 +23,15 @@ use super::{
     disks::STALL_MS,
     points::unlisted,
     primary::{CRASH_MS, HANG_MS},
-    stage::{PATIENCE, Stage},
     switchovers::BLOCK_MS,
+    testbed::{TIMEOUT, Testbed},
     writes::Writes,
 };
 
 /// Number of rows that must be confirmed at the end of a scenario.
 const ALIVE_ROWS: u64 = 40;
 /// Seconds within which a condition must explain why clients cannot write (I6).
-const TOLD_S: u64 = 5;
+const REPORT_WITHIN_S: u64 = 5;
 /// Target (p99) for the write pause when the leader fails together with the primary, in milliseconds.
 pub const LEADER_MS: f64 = 5000.0;
 /// Target for the write pause by kind of fault, in milliseconds. The first keyword that occurs in the fault's name
@@ -69,7 +69,7 @@ pub struct Expect {
     pub waits: bool,
     /// Seconds within which a condition must explain why clients cannot write. `None` skips the check, for scenarios in
     /// which the status cannot be written or the clients cause the pause themselves.
-    pub told_s: Option<u64>,
+    pub report_within_s: Option<u64>,
     /// Indexes of the servers that the final checks skip, for example because they are down or broken.
     pub down: Vec<usize>,
     /// Whether confirmed writes may be lost, because semi-sync was off or commits stopped waiting for ACKs.
@@ -80,13 +80,20 @@ impl Expect {
     /// Returns the expectations for a scenario in which the leader fails too, so that another replica must first
     /// acquire the Lease.
     pub fn of_another_leader() -> Self {
-        Self { pause_ms: Some(LEADER_MS), told_s: Some(2 * TOLD_S), ..Self::default() }
+        Self { pause_ms: Some(LEADER_MS), report_within_s: Some(2 * REPORT_WITHIN_S), ..Self::default() }
     }
 }
 
 impl Default for Expect {
     fn default() -> Self {
-        Self { failovers: (1, 1), pause_ms: None, waits: false, told_s: Some(TOLD_S), down: Vec::new(), lossy: false }
+        Self {
+            failovers: (1, 1),
+            pause_ms: None,
+            waits: false,
+            report_within_s: Some(REPORT_WITHIN_S),
+            down: Vec::new(),
+            lossy: false,
+        }
     }
 }
 
@@ -105,24 +112,24 @@ pub struct Report {
 
 impl Report {
     #[must_use]
-    pub fn noting(self, note: impl Into<String>) -> Self {
+    pub fn with_note(self, note: impl Into<String>) -> Self {
         Self { note: note.into(), ..self }
     }
 }
 
-impl Stage {
+impl Testbed {
     /// Stops the writers and checks the invariants and `expect`.
-    pub async fn judge(mut self, expect: Expect) -> anyhow::Result<Report> {
-        let judged = self.judged(&expect).await;
+    pub async fn verify(mut self, expect: Expect) -> anyhow::Result<Report> {
+        let checked = self.checked(&expect).await;
         let logs = self.logs();
-        judged.with_context(|| logs)
+        checked.with_context(|| logs)
     }
 
-    async fn judged(&mut self, expect: &Expect) -> anyhow::Result<Report> {
+    async fn checked(&mut self, expect: &Expect) -> anyhow::Result<Report> {
         let writers = self.writers.take();
         if let Some(writers) = &writers {
             ensure!(
-                writers.acknowledged(ALIVE_ROWS, PATIENCE).await,
+                writers.acknowledged(ALIVE_ROWS, TIMEOUT).await,
                 "clients cannot write at the end of the scenario: {}",
                 self.state().await
             );
@@ -158,7 +165,7 @@ impl Stage {
                 ensure!(differ.is_empty(), "rows differ between {primary} and {addr}: {differ:?}");
             }
         }
-        self.explained(&history, expect.told_s).await?;
+        self.explained(&history, expect.report_within_s).await?;
         let writes = self.counted();
         let pause_ms = history.longest_pause_ms(self.since.0).unwrap_or_default();
         let bound = expect.pause_ms.or_else(|| goal_ms(&self.fault)).filter(|_| !expect.waits);
@@ -169,19 +176,19 @@ impl Stage {
     }
 
     async fn state(&self) -> String {
-        self.kubernetes.state_of(super::stage::SHOP).await
+        self.kubernetes.state_of(super::testbed::SHOP).await
     }
 
     /// Waits for all records to finish and returns the number of successful failovers. Checks that each record has a
     /// distinct epoch and that none exceeds the cluster's epoch.
     async fn epochs(&self) -> anyhow::Result<usize> {
-        let done = async |stage: &Self| {
-            let records = stage.records().await?;
+        let done = async |bed: &Self| {
+            let records = bed.records().await?;
             Ok(records.iter().all(|record| {
                 ["Succeeded", "Failed", "Refused"].contains(&record["phase"].as_str().unwrap_or_default())
             }))
         };
-        self.until("every MysqlFailover to finish", PATIENCE, done).await?;
+        self.until("every MysqlFailover to finish", TIMEOUT, done).await?;
         let records = self.records().await?;
         let unlisted: Vec<_> = records.iter().flat_map(unlisted).collect();
         ensure!(unlisted.is_empty(), "no scenario kills the leader at {unlisted:?}");
@@ -212,10 +219,10 @@ impl Stage {
             let routed = self.routed().await?;
             match (writable.as_slice(), unknown) {
                 ([one], None) if routed == [one.host()] => return Ok(one.clone()),
-                (_, Some((index, error))) if started.elapsed() > PATIENCE => {
+                (_, Some((index, error))) if started.elapsed() > TIMEOUT => {
                     return Err(error.context(format!("server {index} does not respond")));
                 }
-                _ if started.elapsed() < PATIENCE => sleep(Duration::from_millis(200)).await,
+                _ if started.elapsed() < TIMEOUT => sleep(Duration::from_millis(200)).await,
                 _ => bail!(
                     "the writable servers are {writable:?}, and the Service points to {routed:?}; {}",
                     self.state().await
@@ -233,16 +240,16 @@ impl Stage {
             if index == primary || down.contains(&index) {
                 continue;
             }
-            let same = async |stage: &Self| {
-                if executed(server).await? == executed(stage.server(primary)).await? {
+            let same = async |bed: &Self| {
+                if executed(server).await? == executed(bed.server(primary)).await? {
                     // Also wait for `offline_mode` to be turned off, which happens when an old primary replicates
                     // again.
                     return Ok(!is_offline(server).await?);
                 }
-                Ok(quarantined(&stage.status().await?, server.addr()) && !is_writable(server).await?)
+                Ok(quarantined(&bed.status().await?, server.addr()) && !is_writable(server).await?)
             };
             let converged =
-                self.until(&format!("{} to catch up or be quarantined", server.addr()), PATIENCE, same).await;
+                self.until(&format!("{} to catch up or be quarantined", server.addr()), TIMEOUT, same).await;
             if let Err(error) = converged {
                 return Err(error.context(replication(server).await));
             }
@@ -285,11 +292,11 @@ pub async fn is_writable(server: &Server) -> anyhow::Result<bool> {
 /// Formats the replication state of a server for error messages.
 async fn replication(server: &Server) -> String {
     let rows = server.query(&server.series().words("SHOW REPLICA STATUS")).await.unwrap_or_default();
-    let told = ["Running", "Error", "_State", "_Set", "Host"];
-    let told = |name: &str| told.iter().any(|part| name.ends_with(part));
+    let relevant = ["Running", "Error", "_State", "_Set", "Host"];
+    let relevant = |name: &str| relevant.iter().any(|part| name.ends_with(part));
     let row = rows.into_iter().next();
     let columns = row.iter().flat_map(|row| row.columns_ref().iter().enumerate());
-    let shown = columns.filter(|(_, column)| told(&column.name_str())).map(|(place, column)| {
+    let shown = columns.filter(|(_, column)| relevant(&column.name_str())).map(|(place, column)| {
         let value = row.as_ref().and_then(|row| row.get_opt::<String, _>(place)).and_then(Result::ok);
         format!("{}={:?}", column.name_str(), value.unwrap_or_default())
     });

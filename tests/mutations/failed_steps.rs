@@ -61,9 +61,9 @@ fn unanswered(kind: FailureKind) -> Event {
 }
 
 /// Checks that no other server is made writable while it is unknown whether the old primary has blocked writes.
-pub fn a_primary_that_may_accept_writes() -> bool {
+pub fn promotion_waits_until_writes_are_blocked() -> bool {
     let (cluster, mut waits) = (cluster(1), false);
-    let told = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
+    let verdict = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
         ("p", "BlockWrites") => {
             waits = true;
             Some(Continue(Event::Tick))
@@ -71,41 +71,41 @@ pub fn a_primary_that_may_accept_writes() -> bool {
         ("r1", "Unfence") => Some(Break(false)),
         _ => None,
     });
-    waits && told.is_none()
+    waits && verdict.is_none()
 }
 
 /// Checks that the old primary is made writable again if its last transaction reaches no replica.
-pub fn a_transaction_that_is_missing() -> bool {
+pub fn missing_transaction_causes_rollback() -> bool {
     let mut cluster = cluster(0);
     let mut machine = begun(&cluster);
     cluster.server("p").observation.executed = transactions(1, 101);
-    let told = drive(&mut machine, &cluster.look(), |effect| match asked(effect)? {
+    let verdict = drive(&mut machine, &cluster.look(), |effect| match asked(effect)? {
         ("r1", "WriteEpoch") => Some(Break(false)),
         ("p", "Unfence") => Some(Break(true)),
         _ => None,
     });
-    told == Some(true)
+    verdict == Some(true)
 }
 
 /// Checks that the old primary is not made writable again if the epoch write on the target gets no response. `r2` may
 /// already have replicated that epoch.
-pub fn an_epoch_that_may_be_written() -> bool {
-    let (cluster, mut said) = (cluster(1), false);
-    let told = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
+pub fn no_rollback_after_possible_epoch_write() -> bool {
+    let (cluster, mut sent) = (cluster(1), false);
+    let verdict = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
         ("r1", "WriteEpoch") => {
-            said = true;
+            sent = true;
             Some(Continue(unanswered(FailureKind::Silent)))
         }
         ("p", "Unfence") => Some(Break(false)),
         _ => None,
     });
-    said && told.is_none()
+    sent && verdict.is_none()
 }
 
 /// Checks that the old primary is made writable only after the record no longer marks it as dead. Otherwise the next
 /// leader would promote a second primary. In this case the old primary has returned, the target is down, and the first
 /// attempts to persist the record fail.
-pub fn a_record_that_says_it_is_dead() -> bool {
+pub fn rollback_is_persisted_first() -> bool {
     let mut cluster = cluster(0);
     let mut record = begun(&cluster).record().clone();
     (record.phase, record.old_primary_dead) = (Phase::Fencing, true);
@@ -114,7 +114,7 @@ pub fn a_record_that_says_it_is_dead() -> bool {
     let seen = cluster.look();
     let mut machine = Machine::resume(record, &seen, &policy(), "b", (seen.at, 0));
     let mut refused = 0;
-    let told = drive(&mut machine, &seen, |effect| match (effect, asked(effect)) {
+    let verdict = drive(&mut machine, &seen, |effect| match (effect, asked(effect)) {
         (Effect::Save, _) if refused < REFUSED => {
             refused += 1;
             Some(Continue(Event::Saved(Stored::default(), Err("unavailable".to_owned()))))
@@ -123,12 +123,12 @@ pub fn a_record_that_says_it_is_dead() -> bool {
         (_, Some(("p", "Unfence"))) => Some(Break(refused == REFUSED)),
         _ => None,
     });
-    told == Some(true)
+    verdict == Some(true)
 }
 
 /// Checks that a failover does not give up if its candidate dies while being made writable and no other replica is
 /// eligible. Clients may have written to the candidate, so the failover must wait for it.
-pub fn a_server_that_may_have_been_written_to() -> bool {
+pub fn no_abort_after_possible_writes() -> bool {
     let mut cluster = cluster(0);
     cluster.fail("p", FailureKind::Refused);
     let seen = cluster.look();
@@ -137,13 +137,13 @@ pub fn a_server_that_may_have_been_written_to() -> bool {
     policy.servers.insert(addr("r2"), never);
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
     let mut machine = Machine::new(&seen, &policy, cause, Epoch(7), "a", seen.at);
-    let mut opened = false;
+    let mut unfenced = false;
     drive(&mut machine, &seen, |effect| match asked(effect)? {
-        ("r1", action) if opened || action == "Unfence" => {
-            opened = true;
+        ("r1", action) if unfenced || action == "Unfence" => {
+            unfenced = true;
             Some(Continue(unanswered(FailureKind::Refused)))
         }
         _ => None,
     });
-    opened && !machine.record().phase.finished()
+    unfenced && !machine.record().phase.finished()
 }

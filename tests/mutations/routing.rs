@@ -18,7 +18,7 @@ use baton::{
 use super::drive::drive;
 
 /// Checks that the new primary is not made writable while clients may still be routed to the old one.
-pub fn a_route_that_cannot_be_withdrawn() -> bool {
+pub fn promotion_waits_for_route_removal() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.fail("p", FailureKind::Refused);
@@ -26,12 +26,12 @@ pub fn a_route_that_cannot_be_withdrawn() -> bool {
     let snapshot = cluster.look();
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
     let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", snapshot.at);
-    let told = drive(&mut machine, &snapshot, |effect| match effect {
+    let verdict = drive(&mut machine, &snapshot, |effect| match effect {
         Effect::Act(_, Action::Unfence, _) => Some(Break(false)),
         Effect::Route(target) => Some(Continue(Event::Routed(target.clone(), Err("refused".to_owned())))),
         _ => None,
     });
     let claimed = machine.record().steps.iter().any(|step| step.step == "WriteEpoch");
     assert!(claimed, "the failover stopped before WriteEpoch: {:?}", machine.record());
-    told.is_none()
+    verdict.is_none()
 }

@@ -15,7 +15,7 @@ const GAP_MS: u64 = 1500;
 
 /// Checks that a pause of the operator does not count as downtime of the primary. The primary missed two probes before
 /// the pause and was not probed since, so it may have recovered.
-pub fn a_death_that_only_a_gap_made_long() -> bool {
+pub fn operator_pause_is_not_primary_downtime() -> bool {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());

@@ -23,7 +23,7 @@ async fn primary() -> Topology {
 
 /// Checks that a server stays read-only if the leader pauses past the deadline of its promotion lock and then tries to
 /// make it writable. Another replica could be the leader by then.
-pub fn a_claim_that_has_ended() -> bool {
+pub fn expired_promotion_lock_keeps_read_only() -> bool {
     Runtime::new().unwrap().block_on(async {
         let topology = primary().await;
         let server = &topology.servers[0];
@@ -39,7 +39,7 @@ pub fn a_claim_that_has_ended() -> bool {
 
 /// Checks that a rebuild leaves a server untouched if its UUID is not the planned one, as when another server has taken
 /// over the address and is serving clients.
-pub fn a_server_that_was_not_judged() -> bool {
+pub fn rebuild_rejects_a_different_server() -> bool {
     Runtime::new().unwrap().block_on(async {
         let topology = primary().await;
         let server = &topology.servers[0];
