@@ -163,7 +163,7 @@ impl Engine {
             history: history_receiver.clone(),
             view: view.clone(),
         };
-        let rebuilds = rebuild::Keeper::new(rebuilds).run();
+        let rebuilds = rebuilds.run();
         let (queries, asks) = mpsc::channel(QUERY_QUEUE);
         let (publisher, published) = watch::channel(None);
         let footprint = ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());

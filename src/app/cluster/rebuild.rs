@@ -45,19 +45,11 @@ pub(super) struct Rebuilds {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// Rebuild task of one cluster.
-pub(super) struct Keeper(Rebuilds);
-
-impl Keeper {
-    pub(super) fn new(ports: Rebuilds) -> Self {
-        Self(ports)
-    }
-
+impl Rebuilds {
+    /// Runs the engine's rebuild task for this cluster.
     pub(super) fn run(self) -> impl Future<Output = ()> + Send {
-        let Self(ports) = self;
-        let inputs =
-            Inputs { desired: ports.desired.clone(), history: ports.history.clone(), view: ports.view.clone() };
-        rebuild::run(ports.key.clone(), Arc::new(ports), inputs)
+        let inputs = Inputs { desired: self.desired.clone(), history: self.history.clone(), view: self.view.clone() };
+        rebuild::run(self.key.clone(), Arc::new(self), inputs)
     }
 }
 

@@ -111,8 +111,14 @@ fn verdict_agrees_with_the_engine_for_every_readiness_reason() {
     let reasons = documented_reasons();
     assert!(reasons.len() >= 16, "{reasons:?}");
     for reason in reasons {
-        let engine =
-            Readiness { ready: false, reason, message: String::new(), lost: None, would_promote: None, candidates: Vec::new() };
+        let engine = Readiness {
+            ready: false,
+            reason,
+            message: String::new(),
+            lost: None,
+            would_promote: None,
+            candidates: Vec::new(),
+        };
         for failure in [None, Some("DeadPrimary"), Some("StalledPrimary")] {
             let starts = engine.begins() && !(engine.waits() && failure == Some("StalledPrimary"));
             let limited = reason == "Blocked" && failure.is_none();

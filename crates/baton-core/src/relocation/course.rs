@@ -176,13 +176,14 @@ impl Course {
     pub fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         let Some((action, started)) = self.in_flight.remove(server) else { return };
         self.acted_at = now;
-        self.record.note(StepRecord {
+        let step = StepRecord {
             step: action.name().to_owned(),
             server: server.clone(),
             started_ms: started.since_ms(self.first_sign),
             took_ms: now.since_ms(started),
             outcome: error.map_or(Outcome::Done, |error| Outcome::Failed(error.to_string())),
-        });
+        };
+        self.record.note_attempt(step, error);
         if let (Action::Repoint { source, .. }, Some(error)) = (action, error) {
             let key = (server.clone(), source);
             let attempts = self.attempts.entry(key.clone()).or_default();

@@ -70,10 +70,11 @@ impl Tracking {
         }
     }
 
-    /// Starts a pass. No attempt to join is made while the cluster is paused, so that time does not count.
-    fn begin_pass(&mut self, now: Mono, paused: bool) {
+    /// Starts a pass. No attempt to join is made while the cluster is paused or the server is under maintenance
+    /// (`suspended`), so that time does not count.
+    fn begin_pass(&mut self, now: Mono, suspended: bool) {
         let passed_ms = now.since_ms(std::mem::replace(&mut self.previous_pass, now));
-        if paused && let Some(attempts) = &mut self.join_attempts {
+        if suspended && let Some(attempts) = &mut self.join_attempts {
             attempts.first = attempts.first.plus_ms(passed_ms);
         }
     }
@@ -100,7 +101,8 @@ impl<P: RebuildPort> Controller<P> {
     pub(super) async fn track(&mut self, pass: &Pass<P>, addr: &ServerAddr, rebuild: &Rebuild) {
         let known = self.tracking.take().filter(|tracking| tracking.server == *addr);
         let mut tracking = known.unwrap_or_else(|| Tracking::new(addr.clone(), self.ports.now()));
-        tracking.begin_pass(self.ports.now(), pass.spec().policy.paused);
+        let policy = &pass.spec().policy;
+        tracking.begin_pass(self.ports.now(), policy.paused || policy.maintenance.contains(addr));
         match self.take_clone_result(addr) {
             Some(Err(CloneError::Refused(reason))) => {
                 return self.persist_refusal(addr, Some(rebuild), &Refusal::Waits(reason)).await;
@@ -113,7 +115,7 @@ impl<P: RebuildPort> Controller<P> {
         // case occurs if the status was edited by hand.
         if let Some(primary) = &pass.view.primary
             && primary != addr
-            && !pass.spec().policy.maintenance.contains(addr)
+            && !policy.maintenance.contains(addr)
         {
             let tracked = Tracked { pass, addr, rebuild, primary };
             match self.probe(&tracked).await {
