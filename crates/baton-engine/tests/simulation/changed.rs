@@ -50,7 +50,7 @@ pub struct Changes {
     /// Whether the servers run in pods.
     pods: bool,
     /// Index of the server under maintenance.
-    maintenance_server: Option<usize>,
+    pub maintenance_server: Option<usize>,
     /// Whether the maintenance ends when the faults are healed.
     maintenance_ends: bool,
     /// Whether a user has stopped replication on the server under maintenance.

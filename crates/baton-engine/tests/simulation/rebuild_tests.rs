@@ -80,20 +80,30 @@ fn rebuild_state(state: &State) -> Option<RebuildState> {
     Some(state.api.quarantine.entries.get(&addr(0))?.rebuild.as_ref()?.state)
 }
 
-/// The applier of the cloned server fails, so the 10-minute timeout starts. The cluster is then paused for longer.
 #[test]
 fn join_timeout_does_not_run_while_the_cluster_is_paused() {
+    assert_join_timeout_stops(|state, on| state.api.paused = on);
+}
+
+#[test]
+fn join_timeout_does_not_run_during_maintenance() {
+    assert_join_timeout_stops(|state, on| state.changes.maintenance_server = on.then_some(0));
+}
+
+/// The applier of the cloned server fails, so the 10-minute timeout starts. `suspend` is then in effect for longer.
+fn assert_join_timeout_stops(suspend: fn(&mut State, bool)) {
     let failure = during_clone(async |sim| {
         // Count the faults as healed, so that nothing repairs the applier.
         sim.with(|state| (state.healed, state.fleet.servers[0].poisoned) = (true, true));
         let applier_failed = |state: &State| state.fleet.servers[0].channel.as_ref().is_some_and(|it| it.applier_error);
         wait_for(sim, "the first attempt to join", applier_failed).await;
-        sim.with(|state| (state.api.paused, state.clients_stopped) = (true, true));
+        sim.with(|state| state.clients_stopped = true);
+        sim.with(|state| suspend(state, true));
         pause(610_000).await;
         assert_eq!(sim.with(|state| rebuild_state(state)), Some(RebuildState::Running));
-        sim.with(|state| state.api.paused = false);
+        sim.with(|state| suspend(state, false));
         pause(15_000).await;
-        assert_eq!(sim.with(|state| rebuild_state(state)), Some(RebuildState::Running), "the pause was counted");
+        assert_eq!(sim.with(|state| rebuild_state(state)), Some(RebuildState::Running), "the suspension was counted");
         sim.with(|state| state.repair_applier(0));
         wait_for(sim, "the end of the rebuild", |state| rebuild_state(state).is_none()).await;
     });
