@@ -53,7 +53,7 @@ use self::{
 };
 use crate::{
     core::election::{Lost, Outcome, Timing},
-    engine::{clock::SystemClock, turns::Turns},
+    engine::{clock::SystemClock, turns::RecoveryLimiter},
     http::{
         access::{self, Access, server::Server},
         orchestrator, page,
@@ -236,7 +236,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         events,
         jobs: settings.jobs.clone(),
         shutdown: Shutdown::default(),
-        limiter: Turns::default(),
+        limiter: RecoveryLimiter::default(),
         registry,
         traces,
         owners: controller.owners(),

@@ -7,6 +7,7 @@ pub use {baton_api as api, baton_core as core, baton_engine as engine, baton_mys
 
 pub mod app;
 pub mod cli;
+mod compat;
 pub mod hooks;
 pub mod http;
 pub mod import;

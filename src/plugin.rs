@@ -39,7 +39,7 @@ use crate::k8s::deadline::CallError;
 
 /// Outcome of a command, which determines its exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum CommandOutcome {
     /// The command succeeded.
     Done,
     /// The requested action failed or was rolled back, or `doctor` found problems.
@@ -52,7 +52,7 @@ pub enum Ended {
     Interrupted,
 }
 
-impl Ended {
+impl CommandOutcome {
     /// Returns the exit code, as documented in `--help` and docs/kubectl-baton.md.
     #[must_use]
     pub const fn code(self) -> u8 {
@@ -77,7 +77,7 @@ pub struct Wait {
 
 /// Error of a plugin command.
 #[derive(Debug, thiserror::Error)]
-pub enum Fault {
+pub enum PluginError {
     /// No API client could be created from the kubeconfig.
     #[error("failed to load the kubeconfig: {0}")]
     Kubeconfig(String),
@@ -111,10 +111,14 @@ pub enum Fault {
     Format(String),
 }
 
-impl Fault {
+impl PluginError {
     /// Returns the exit code: 2 for a usage error, otherwise 1.
     #[must_use]
     pub const fn code(&self) -> u8 {
         if matches!(self, Self::Usage(_)) { 2 } else { 1 }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{CommandOutcome as Ended, PluginError as Fault};

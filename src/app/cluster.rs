@@ -29,15 +29,15 @@ use super::{
 use crate::{
     core::{
         id::{ClusterKey, Epoch, ServerAddr},
-        observation::Look,
+        observation::ProbeResult,
         status::ClusterView,
     },
     engine::{
         cluster::{Cluster, Inputs, Outputs},
         facts::{Desired, History},
-        picture::{Ask, Picture},
+        picture::{ClusterState, StateRequest},
         ports::Clock,
-        watching::Watching,
+        watching::ClusterProbeSchedule,
     },
     k8s::{
         controller::validate, jobs::Jobs, operations::Operations, records::Records, routing::Routing,
@@ -48,7 +48,7 @@ use crate::{
         epochs,
         execute::MysqlServers,
         options::Options,
-        watch::{Pace, Watch},
+        watch::{ProbeSchedule, Watch},
     },
     telemetry::event::{Event, cluster::ClusterAccepted},
 };
@@ -122,8 +122,8 @@ struct Engine {
     /// Validated spec that the engine and its helper tasks currently use.
     spec: watch::Sender<Arc<validate::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
-    queries: mpsc::Sender<Ask>,
-    published: watch::Receiver<Option<Arc<Picture>>>,
+    queries: mpsc::Sender<StateRequest>,
+    published: watch::Receiver<Option<Arc<ClusterState>>>,
     /// Whether the cluster is registered with the HTTP API.
     listed: bool,
     _tasks: Vec<Task>,
@@ -136,7 +136,7 @@ impl Engine {
         let (history, history_receiver) = watch::channel(feed::history(&resources.objects, key));
         let (routing, routing_receiver) = watch::channel(routing(&shared.client, spec));
         let (view_sender, view) = watch::channel(None);
-        let (watching_sender, watching) = watch::channel(Watching::default());
+        let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
         let (probes, looks) = mpsc::channel(PROBE_QUEUE);
         let clock = shared.clock.clone();
         let timer: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync> = Arc::new(move || clock.now());
@@ -153,7 +153,7 @@ impl Engine {
         hooks.observe(&resources.objects);
         let (routes, evictions) = (Routes::start(context.clone()), evictions::run(context));
         let ports = ports(shared, key, &spec.uid, Arc::clone(&servers), routing_receiver, hooks.clone());
-        let rebuilds = rebuild::Rebuilds {
+        let rebuilds = rebuild::RebuildAdapter {
             shared: shared.clone(),
             key: key.clone(),
             records: Records::new(&shared.client, key.clone()),
@@ -307,14 +307,14 @@ pub(super) fn routing(client: &Client, spec: &validate::Desired) -> Option<Arc<R
 /// Runs two tasks per server: one probes it at the interval that the engine requests, and one keeps a session open for
 /// actions. Also runs the write canary and the epoch table tasks on the servers that the engine selects.
 pub(super) async fn run_probes(
-    mut watching: watch::Receiver<Watching>,
+    mut watching: watch::Receiver<ClusterProbeSchedule>,
     options: watch::Receiver<Arc<Options>>,
-    probes: mpsc::Sender<(ServerAddr, Look)>,
+    probes: mpsc::Sender<(ServerAddr, ProbeResult)>,
     now: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync>,
     servers: Arc<MysqlServers>,
     newest: watch::Sender<Epoch>,
 ) {
-    let mut running: BTreeMap<ServerAddr, (watch::Sender<Pace>, Vec<Task>)> = BTreeMap::new();
+    let mut running: BTreeMap<ServerAddr, (watch::Sender<ProbeSchedule>, Vec<Task>)> = BTreeMap::new();
     let mut canary: Option<(ServerAddr, Task)> = None;
     let mut prepared: Option<(ServerAddr, Task)> = None;
     let mut epoch_reader: Option<(ServerAddr, Task)> = None;
@@ -328,7 +328,7 @@ pub(super) async fn run_probes(
         running.retain(|addr, _| targets.servers.contains_key(addr));
         servers.keep_only(|addr| targets.servers.contains_key(addr));
         for (addr, interval_ms) in &targets.servers {
-            let pace = Pace {
+            let pace = ProbeSchedule {
                 interval_ms: *interval_ms,
                 answer_ms: targets.answer_ms,
                 hurry_ms: targets.hurry_ms,

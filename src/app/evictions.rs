@@ -37,7 +37,8 @@ fn due(desired: &Desired, view: &ClusterView) -> Option<Leaving> {
     let primary = view.primary.clone()?;
     let pod = desired.leaving.get(&primary)?.clone();
     let policy = &desired.policy;
-    let labeled = policy.servers.get(&primary).is_some_and(|facts| switchovers::wished_before_deletion(&facts.labels));
+    let labeled =
+        policy.servers.get(&primary).is_some_and(|facts| switchovers::switches_over_on_deletion(&facts.labels));
     let allowed = !policy.paused && policy.failover.mode == Mode::Automatic && !policy.maintenance.contains(&primary);
     let healthy = view.recovering.is_none() && view.writable.value == Some(true);
     let usable = |candidate: &&CandidateRecord| {
@@ -83,7 +84,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        core::status::Answer,
+        core::status::ConditionValue,
         k8s::controller::{status::tests::view, validate::tests::desired},
     };
 
@@ -99,7 +100,7 @@ mod tests {
         facts.labels.insert("mysql.baton.dev/on-deletion".to_owned(), label.to_owned());
         let candidate = |name, verdict| CandidateRecord { server: addr(name), verdict, reason: String::new() };
         let mut view = ClusterView { primary: Some(addr("db-1:3306")), ..view() };
-        view.writable = Answer::new(Some(writable), "", "");
+        view.writable = ConditionValue::new(Some(writable), "", "");
         view.readiness.candidates = vec![
             candidate("db-2:3306", Verdict::Chosen),
             candidate("db-3:3306", Verdict::Eligible),

@@ -28,7 +28,7 @@ use crate::{
 
 /// Parameters of one export.
 #[derive(Debug)]
-pub struct Order {
+pub struct ExportRequest {
     /// Server that has the errant transactions.
     pub server: ServerAddr,
     /// MySQL account for reading the binary log.
@@ -53,7 +53,7 @@ pub struct Order {
 
 /// Error from an export.
 #[derive(Debug, thiserror::Error)]
-pub enum SaveError {
+pub enum ExportJobError {
     /// The connection to the server or a statement on it failed.
     #[error("failed to read the binary logs of {0}: {1}")]
     Server(ServerAddr, SessionError),
@@ -113,16 +113,16 @@ pub struct Manifest {
 /// Runs the export, unless a complete one already exists, and returns its manifest.
 ///
 /// # Errors
-/// [`SaveError`].
-pub async fn save(order: &Order) -> Result<Manifest, SaveError> {
+/// [`ExportJobError`].
+pub async fn save(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if order.name.is_empty() || order.name.starts_with('.') || !order.name.chars().all(plain) {
-        return Err(SaveError::Name(order.name.clone()));
+        return Err(ExportJobError::Name(order.name.clone()));
     }
-    timeout(order.deadline, export_and_upload(order)).await.map_err(|_| SaveError::Late(order.deadline))?
+    timeout(order.deadline, export_and_upload(order)).await.map_err(|_| ExportJobError::Late(order.deadline))?
 }
 
-async fn export_and_upload(order: &Order) -> Result<Manifest, SaveError> {
+async fn export_and_upload(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
     let store = order.bucket.as_ref().map(s3::Bucket::open).transpose()?;
     if let Some(store) = &store
         && let Some(done) = store.existing(order).await?
@@ -140,14 +140,14 @@ async fn export_and_upload(order: &Order) -> Result<Manifest, SaveError> {
 }
 
 /// Returns the manifest of an earlier export in the directory, if it matches this request and the file is intact.
-fn existing(order: &Order) -> Option<Manifest> {
+fn existing(order: &ExportRequest) -> Option<Manifest> {
     let text = fs::read_to_string(order.folder.join(order.file("json"))).ok()?;
     let manifest: Manifest = serde_json::from_str(&text).ok()?;
     let (bytes, sha256) = digest(&order.folder.join(order.file("binlog"))).ok()?;
     (order.matches(&manifest) && (manifest.bytes, &manifest.sha256) == (bytes, &sha256)).then_some(manifest)
 }
 
-impl Order {
+impl ExportRequest {
     /// Returns the path or URL of the binary log of `manifest`, for display.
     #[must_use]
     pub fn place(&self, manifest: &Manifest) -> String {
@@ -167,7 +167,7 @@ impl Order {
     }
 }
 
-async fn write(order: &Order) -> Result<Manifest, SaveError> {
+async fn write(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
     let (path, partial) = paths(order, "binlog");
     let file = File::create(&partial).map_err(at(&partial))?;
     let mut out = BufWriter::new(file);
@@ -185,8 +185,8 @@ async fn write(order: &Order) -> Result<Manifest, SaveError> {
     };
     let exported = binlog::export(&order.server, &options, &order.extra, |bytes| out.write_all(bytes)).await;
     let exported = exported.map_err(|error| match error {
-        ExportError::Session(error) => SaveError::Server(order.server.clone(), error),
-        error => SaveError::Export(error),
+        ExportError::Session(error) => ExportJobError::Server(order.server.clone(), error),
+        error => ExportJobError::Export(error),
     })?;
     let file = out.into_inner().map_err(|error| at(&partial)(error.into_error()))?;
     file.sync_all().map_err(at(&partial))?;
@@ -207,7 +207,7 @@ async fn write(order: &Order) -> Result<Manifest, SaveError> {
     Ok(manifest)
 }
 
-fn manifest(order: &Order, exported: &Exported, bytes: u64, sha256: String) -> Manifest {
+fn manifest(order: &ExportRequest, exported: &Exported, bytes: u64, sha256: String) -> Manifest {
     Manifest {
         file: order.file("binlog"),
         bytes,
@@ -223,14 +223,14 @@ fn manifest(order: &Order, exported: &Exported, bytes: u64, sha256: String) -> M
 }
 
 /// Returns the final path of a file, and the temporary path under which it is written.
-fn paths(order: &Order, extension: &str) -> (PathBuf, PathBuf) {
+fn paths(order: &ExportRequest, extension: &str) -> (PathBuf, PathBuf) {
     let path = |more: &str| order.folder.join(order.file(extension) + more);
     (path(""), path(".partial"))
 }
 
-fn at(path: &Path) -> impl Fn(io::Error) -> SaveError + use<> {
+fn at(path: &Path) -> impl Fn(io::Error) -> ExportJobError + use<> {
     let path = path.to_owned();
-    move |error| SaveError::File { path: path.clone(), error }
+    move |error| ExportJobError::File { path: path.clone(), error }
 }
 
 /// Returns the size and SHA-256 of a file.
@@ -250,3 +250,7 @@ fn digest(path: &Path) -> io::Result<(u64, String)> {
 fn hex(hash: Sha256) -> String {
     hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ExportJobError as SaveError, ExportRequest as Order};

@@ -32,7 +32,7 @@ use crate::{
     k8s::{
         controller::validate::Desired,
         jobs::Outcome,
-        records::{self, Records, hooks::Ran},
+        records::{self, Records, hooks::HookRunState},
         switchovers::Switchovers,
     },
 };
@@ -108,7 +108,12 @@ impl Hooks {
 
     /// Passes `recovery` to the hook task `name`, and starts that task if necessary. `recorded` holds the persisted
     /// state of the runs if `recovery` was read from the watch cache.
-    fn follow(&self, name: &str, recovery: &Recovery, recorded: Option<&[Ran]>) -> watch::Receiver<Vec<Outcome>> {
+    fn follow(
+        &self,
+        name: &str,
+        recovery: &Recovery,
+        recorded: Option<&[HookRunState]>,
+    ) -> watch::Receiver<Vec<Outcome>> {
         let mut tasks = self.lock();
         let same = |hook_task: &&mut HookTask| hook_task.updates.borrow().epoch == recovery.epoch;
         if let Some(hook_task) = tasks.get_mut(name).filter(same) {
@@ -123,7 +128,7 @@ impl Hooks {
             return hook_task.outcomes.clone();
         }
         let (updates, receiver) = watch::channel(recovery.clone());
-        let fresh = || recovery.hooks.iter().cloned().map(Ran::fresh).collect();
+        let fresh = || recovery.hooks.iter().cloned().map(HookRunState::fresh).collect();
         let runs = recorded.map_or_else(fresh, <[_]>::to_vec);
         let (sender, outcomes) = watch::channel(runs.iter().map(|ran| ran.outcome.clone()).collect());
         let task = HookRunner::new(Arc::clone(&self.context), receiver, sender, runs).run();

@@ -19,19 +19,19 @@ use super::{
 };
 use crate::{
     core::{
-        claim::Right,
+        claim::ExecutorLease,
         election::Timing,
         id::{ClusterKey, Epoch},
         recovery::Recovery,
         time::Mono,
     },
     engine::{
-        carry::Carrier,
+        carry::JobExecutor,
         clock::SystemClock,
         ports::{Clock, Journal, JournalError, Leadership},
         recover::NotLeading,
-        turns::Turns,
-        watching::Watching,
+        turns::RecoveryLimiter,
+        watching::ClusterProbeSchedule,
     },
     k8s::{
         client::load,
@@ -42,7 +42,7 @@ use crate::{
         deadline,
         events::Events,
         lease,
-        records::{Records, executor::Found},
+        records::{Records, executor::DelegationState},
         switchovers::Switchovers,
     },
     mysql::execute::MysqlServers,
@@ -76,7 +76,7 @@ pub struct Settings {
 
 /// Result of a Job that exited normally.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Ended {
+pub enum JobOutcome {
     /// The Job executed the recovery to its end. Holds the final state of the record.
     Carried(Box<Recovery>),
     /// The Job had nothing to do, for the given reason.
@@ -117,7 +117,7 @@ impl Leadership for LeaseExpiry {
 ///
 /// # Errors
 /// [`JobError`].
-pub async fn run(settings: Settings) -> Result<Ended, JobError> {
+pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     let mut config = load::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
     deadline::configure(&mut config);
     let client = Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))?;
@@ -149,12 +149,12 @@ async fn work(
     identity: String,
     desired: Desired,
     events: Events,
-) -> Result<Ended, JobError> {
+) -> Result<JobOutcome, JobError> {
     let Settings { record, timing, .. } = settings;
     let (key, clock) = (desired.key.clone(), SystemClock::start());
     let (until_sender, until) = watch::channel(None);
     let journal = || Records::new(client, key.clone()).of_job(timing.lease_s());
-    let executor_lease = ExecutorLease { journal: journal(), record, identity, timing, clock: clock.clone() };
+    let executor_lease = LeaseClient { journal: journal(), record, identity, timing, clock: clock.clone() };
     let (_options, options) = watch::channel(Arc::new(feed::options(&desired.connect)));
     let (_routing, routed) = watch::channel(routing(client, &desired));
     let timer = clock.clone();
@@ -174,23 +174,23 @@ async fn work(
         metrics: Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?),
         reporter: RecoveryReporter::new(key.clone(), &desired.uid, events),
         shutdown: Shutdown::default(),
-        limiter: Turns::default(),
+        limiter: RecoveryLimiter::default(),
     });
-    let (watching_sender, watching) = watch::channel(Watching::default());
+    let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
     let (results, probes) = mpsc::channel(PROBE_QUEUE);
     let newest = watch::Sender::new(Epoch(0));
     let _probing = spawn(run_probes(watching, options, results, now, servers, newest));
     let policy = desired.policy.clone();
-    let mut executor = Carrier::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
+    let mut executor = JobExecutor::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
     executor.restore_workload(desired.workload.as_ref());
     let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,
-        Err(reason) => return Ok(Ended::Idle(reason)),
+        Err(reason) => return Ok(JobOutcome::Idle(reason)),
     };
     executor_lease.log_acquired(&key, &recovery);
     let _renewal = spawn(executor_lease.keep_renewing(right, until_sender));
-    Ok(Ended::Carried(Box::new(executor.carry(recovery).await?)))
+    Ok(JobOutcome::Carried(Box::new(executor.execute(recovery).await?)))
 }
 
 /// Returns the pause before the next read of the record, given the time waited so far in milliseconds.
@@ -199,7 +199,7 @@ fn pause(waited_ms: u64) -> Duration {
 }
 
 /// Acquires and renews the executor lease on the record.
-struct ExecutorLease {
+struct LeaseClient {
     journal: Records,
     record: String,
     identity: String,
@@ -207,29 +207,29 @@ struct ExecutorLease {
     clock: SystemClock,
 }
 
-impl ExecutorLease {
+impl LeaseClient {
     /// Waits until the operator delegates the record to this Job, and acquires the executor lease. The inner `Err` is
     /// the reason why the Job has nothing to do.
     async fn acquire(
         &self,
         ports: &ClusterPorts,
         until: &watch::Sender<Option<Mono>>,
-    ) -> Result<Result<(Recovery, Right), String>, JobError> {
+    ) -> Result<Result<(Recovery, ExecutorLease), String>, JobError> {
         let (mut failures, began) = (0, self.clock.now());
         loop {
-            let failed = match self.journal.look(&self.record, &self.identity).await {
-                Ok(Found::Over(reason)) => return Ok(Err(reason)),
-                Ok(Found::Waiting) => None,
-                Ok(Found::Left) => {
+            let failed = match self.journal.read_delegation_state(&self.record, &self.identity).await {
+                Ok(DelegationState::Over(reason)) => return Ok(Err(reason)),
+                Ok(DelegationState::Waiting) => None,
+                Ok(DelegationState::Left) => {
                     let started = self.clock.now();
                     match ports.claim(&self.record, &self.identity, None).await {
                         Ok(recovery) if recovery.phase.finished() => {
                             return Ok(Err("the failover has already finished".to_owned()));
                         }
                         Ok(recovery) => {
-                            let right = Right::claimed(self.timing, started, self.clock.now());
-                            until.send_replace(right.until());
-                            return Ok(Ok((recovery, right)));
+                            let lease = ExecutorLease::claimed(self.timing, started, self.clock.now());
+                            until.send_replace(lease.until());
+                            return Ok(Ok((recovery, lease)));
                         }
                         Err(error) => Some(error),
                     }
@@ -254,30 +254,34 @@ impl ExecutorLease {
     }
 
     /// Renews the executor lease until it expires or is lost.
-    async fn keep_renewing(self, mut right: Right, until: watch::Sender<Option<Mono>>) {
+    async fn keep_renewing(self, mut lease: ExecutorLease, until: watch::Sender<Option<Mono>>) {
         let pause = Duration::from_millis(self.timing.retry_ms());
         loop {
             sleep(pause).await;
             let started = self.clock.now();
-            if right.pass(started) {
+            if lease.pass(started) {
                 match self.journal.renew(&self.record, &self.identity).await {
-                    Ok(()) => right.renewed(started, self.clock.now()),
+                    Ok(()) => lease.renewed(started, self.clock.now()),
                     Err(JournalError::Lost(reason)) => {
                         tracing::warn!(recovery = self.record, reason, "lost the executor lease on the MysqlFailover");
-                        right.lost();
+                        lease.lost();
                     }
                     Err(error) => {
                         tracing::warn!(recovery = self.record, %error, "failed to renew the executor lease on the MysqlFailover")
                     }
                 }
             }
-            until.send_replace(right.until());
-            if right.until().is_none() {
+            until.send_replace(lease.until());
+            if lease.until().is_none() {
                 return;
             }
         }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::JobOutcome as Ended;
 
 #[cfg(test)]
 mod tests {

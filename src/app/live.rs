@@ -20,9 +20,9 @@ use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
         live::Servers,
-        prognosis::{Deed, Prognosis, Told},
+        prognosis::{FailurePrediction, OperatorResponse, PredictedAction},
     },
-    engine::{foresee, picture::Picture, recording::Recording},
+    engine::{foresee, picture::ClusterState, recording::Recording},
     http::orchestrator::Clusters,
     k8s::switch::Recoveries,
 };
@@ -53,9 +53,9 @@ impl ApiBackend {
             .ok_or_else(|| (StatusCode::NOT_FOUND, "cluster not found, or not managed by this operator".to_owned()))
     }
 
-    fn envelope<T>(&self, what: T) -> Told<T> {
+    fn envelope<T>(&self, what: T) -> OperatorResponse<T> {
         let node = self.node();
-        Told { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
+        OperatorResponse { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
     }
 
     /// Returns notes about the whole operator that qualify a prediction: this replica is a standby, there is no leader,
@@ -76,7 +76,7 @@ impl ApiBackend {
     }
 }
 
-async fn query(handle: &ClusterHandle) -> Result<Arc<Picture>, Refusal> {
+async fn query(handle: &ClusterHandle) -> Result<Arc<ClusterState>, Refusal> {
     let state = handle.query().await;
     state.ok_or_else(|| {
         (StatusCode::SERVICE_UNAVAILABLE, "the operator has no current state of the cluster; retry shortly".to_owned())
@@ -86,7 +86,7 @@ async fn query(handle: &ClusterHandle) -> Result<Arc<Picture>, Refusal> {
 async fn live(
     State(backend): State<ApiBackend>,
     Path((namespace, name, uid)): Path<(String, String, String)>,
-) -> Result<Json<Told<Servers>>, Refusal> {
+) -> Result<Json<OperatorResponse<Servers>>, Refusal> {
     let state = query(&backend.authorize(namespace, name, &uid)?).await?;
     Ok(Json(backend.envelope(Servers::of(&state.snapshot))))
 }
@@ -94,13 +94,13 @@ async fn live(
 async fn kill(
     State(backend): State<ApiBackend>,
     Path((namespace, name, uid, server)): Path<(String, String, String, String)>,
-) -> Result<Json<Told<Prognosis>>, Refusal> {
+) -> Result<Json<OperatorResponse<FailurePrediction>>, Refusal> {
     let server = server.parse::<ServerAddr>().map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
     let handle = backend.authorize(namespace, name, &uid)?;
     let state = query(&handle).await?;
-    let found = foresee::kill(&state, &server);
+    let found = foresee::predict_failure(&state, &server);
     let mut found = found.map_err(|reason| (StatusCode::UNPROCESSABLE_ENTITY, reason))?;
-    if found.does == Deed::FailsOver {
+    if found.does == PredictedAction::FailsOver {
         found.clients = write_routes(&handle);
     }
     found.notes.extend(backend.operator_notes());
@@ -154,7 +154,7 @@ mod tests {
             pages::tests::{api_backend, with_shop},
         },
         core::{id::Epoch, status::ClusterView},
-        engine::{facts::History, picture::Ask},
+        engine::{facts::History, picture::StateRequest},
         k8s::controller::validate::tests::desired,
         testing::snapshot::{Cluster, policy},
     };
@@ -169,12 +169,12 @@ mod tests {
         let resources =
             ClusterResources { desired: Some(desired(spec).await.unwrap().into()), ..ClusterResources::default() };
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut received) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<StateRequest>(4);
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         backend.registry.open(&key, ClusterHandle::new(view, queries, watch::channel(resources).1));
         let (snapshot, policy, history) = (Cluster::primary_and_replicas(2).look(), policy(), History::default());
-        let view = Some(foresee::decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
-        let state = Arc::new(Picture::new(snapshot, policy, history, view));
+        let view = Some(foresee::decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
+        let state = Arc::new(ClusterState::new(snapshot, policy, history, view));
         tokio::spawn(async move {
             while let Some(ask) = received.recv().await {
                 drop(ask.send(state.clone()));

@@ -27,7 +27,7 @@ use crate::{
         id::ClusterKey,
         operation::{Operation, Phase, Report},
         request::Request,
-        switchover::{Checked, Wish},
+        switchover::{Checked, SwitchoverOptions},
     },
     engine::{facts::History, ports::JournalError},
     k8s::{deadline::call, operations::Operations, records::Records, switchovers::Switchovers},
@@ -131,7 +131,7 @@ async fn refuse_request(shared: &Shared, key: &ClusterKey, request: &Request, re
     let result = match request.switchover {
         Some(spec) => {
             // For a dry run, `checked` would list all switchovers of the namespace to estimate the write block.
-            let request = Request { switchover: Some(Wish { dry_run: false, ..spec }), ..request.clone() };
+            let request = Request { switchover: Some(SwitchoverOptions { dry_run: false, ..spec }), ..request.clone() };
             let checked = Checked::refused("ClusterServed", reason);
             Box::pin(async {
                 Switchovers::new(&shared.low_priority_client, &key.namespace).checked(&request, &checked).await

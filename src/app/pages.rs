@@ -17,18 +17,18 @@ use super::{
     pictures::{ApiBackend, caller_name},
 };
 use crate::{
-    api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::Deed},
+    api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::AuditEntry},
     core::id::ClusterKey,
     engine::ports::Clock,
     http::{
-        orchestrator::{Asked, Clusters, acts::Wish, meta::Node},
+        orchestrator::{ActionResult, Clusters, acts::ActionRequest, meta::Node},
         page::{Change, Cluster, Source},
     },
     k8s::{asked, changes, registrations},
 };
 
 /// Returns the audit entry for a change. An acknowledged recovery gets none, because its record already names the user.
-fn audit_entry(change: &Change, now: Timestamp) -> Option<Deed> {
+fn audit_entry(change: &Change, now: Timestamp) -> Option<AuditEntry> {
     let (action, server, comment) = match change {
         Change::Pause { paused, reason, .. } => (if *paused { "pause" } else { "resume" }, None, reason.clone()),
         Change::Maintain { server, rest: Some(rest) } => {
@@ -37,7 +37,7 @@ fn audit_entry(change: &Change, now: Timestamp) -> Option<Deed> {
         Change::Maintain { server, rest: None } => ("end-maintenance", Some(server), None),
         Change::Acknowledge { .. } => return None,
     };
-    Some(Deed::new(now, action, server.map(String::as_str), &caller_name(), &comment.unwrap_or_default()))
+    Some(AuditEntry::new(now, action, server.map(String::as_str), &caller_name(), &comment.unwrap_or_default()))
 }
 
 impl ApiBackend {
@@ -64,7 +64,7 @@ impl ApiBackend {
                 changes::change(&self.client, (namespace, name), "paused", Some(&note), value).await
             }
             Change::Maintain { server, rest } => {
-                let entry = rest.map(|rest| changes::rest(&server, rest.until, rest.reason, rest.by));
+                let entry = rest.map(|rest| changes::maintenance_entry(&server, rest.until, rest.reason, rest.by));
                 let value = |before: &MysqlCluster| {
                     let after = changes::maintenance(&before.spec.maintenance, &server, entry.clone(), now);
                     changed.store(after != before.spec.maintenance, Ordering::Relaxed);
@@ -79,7 +79,7 @@ impl ApiBackend {
         done.map_err(|error| error.to_string())?;
         let Some(audit_entry) = audit_entry.filter(|_| changed.into_inner()) else { return Ok(()) };
         let uid = self.known.borrow().get(key).and_then(|object| object.metadata.uid.clone());
-        registrations::note(&self.client, key, &uid.unwrap_or_default(), &audit_entry).await
+        registrations::append_audit_entry(&self.client, key, &uid.unwrap_or_default(), &audit_entry).await
     }
 }
 
@@ -103,7 +103,7 @@ impl Source for ApiBackend {
         async move { asked::check(&self.client, &namespace, spec).await }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, spec: Wish) -> BoxFuture<'_, Asked> {
+    fn ask(&self, key: &ClusterKey, spec: ActionRequest) -> BoxFuture<'_, ActionResult> {
         Clusters::ask(self, key, spec)
     }
 
@@ -135,7 +135,7 @@ pub(super) mod tests {
         app::{feed::ClusterResources, pictures::ClusterRegistry},
         core::election::Timing,
         engine::clock::SystemClock,
-        http::{orchestrator::router, page::Rest},
+        http::{orchestrator::router, page::MaintenanceRequest},
         k8s::{
             controller::{
                 change::Refusal,
@@ -187,7 +187,7 @@ pub(super) mod tests {
         Source::change(&backend, &all[0].key, pause).await.unwrap();
         assert_eq!(server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["paused"], true);
         let until = "2999-01-01T00:00:00Z".parse().unwrap();
-        let rest = Rest { until, reason: "disk".to_owned(), by: "ada".to_owned() };
+        let rest = MaintenanceRequest { until, reason: "disk".to_owned(), by: "ada".to_owned() };
         for rest in [Some(rest), None] {
             let maintain = Change::Maintain { server: "db-1:3306".to_owned(), rest };
             Source::change(&backend, &all[0].key, maintain).await.unwrap();
@@ -203,7 +203,8 @@ pub(super) mod tests {
         let backend = api_backend(&with_shop()).await;
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let problem = Problem { category: "InvalidSpec".to_owned(), message: String::new() };
-        let (cluster_name, changes) = (key.name.clone(), vec![Deed::new(Timestamp::now(), "pause", None, "ann", "")]);
+        let (cluster_name, changes) =
+            (key.name.clone(), vec![AuditEntry::new(Timestamp::now(), "pause", None, "ann", "")]);
         let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes });
         backend.registry.refuse(&key, Some(ClusterResources { refusal, ..ClusterResources::default() }));
         assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "the web page shows the audit entry");

@@ -33,24 +33,24 @@ use crate::{
     },
     engine::{
         clock::SystemClock,
-        picture::{Ask, Picture},
+        picture::{ClusterState, StateRequest},
         ports::Clock,
     },
     http::{
         access::caller,
         orchestrator::{
-            Asked, Change, Clusters, Deeds, OperationSpec, Operations, Said, Switchovers, Unserved, Which, acts::Wish,
-            cluster::Cluster, meta::Node, names,
+            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, OperationSpec, Operations,
+            Switchovers, UnmanagedCluster, acts::ActionRequest, cluster::Cluster, meta::Node, names,
         },
     },
     k8s::{
         asked,
         changes::acknowledge,
         controller::mysql_cluster::Known,
-        lease::{self, Leader, Standing},
-        records::history::unnoted,
+        lease::{self, ElectionState, Leader},
+        records::history::is_unacknowledged,
         registrations,
-        switch::{Acts, Recoveries, Switch},
+        switch::{Recoveries, RecoverySwitchReceiver, Switch},
     },
     mysql::binlog,
 };
@@ -67,10 +67,10 @@ const CACHE_AGE_MAX_MS: u64 = 5000;
 pub(super) struct ClusterHandle {
     /// Current view of the cluster. The channel closes when the cluster's task ends.
     pub(super) view: watch::Receiver<Option<ClusterView>>,
-    queries: mpsc::Sender<Ask>,
+    queries: mpsc::Sender<StateRequest>,
     pub(super) resources: watch::Receiver<ClusterResources>,
     /// Cluster state that the task published after its latest pass.
-    published: watch::Receiver<Option<Arc<Picture>>>,
+    published: watch::Receiver<Option<Arc<ClusterState>>>,
 }
 
 /// Registry of the handles of all clusters.
@@ -90,7 +90,7 @@ pub(super) struct ApiBackend {
     pub(super) clock: SystemClock,
     pub(super) pod_name: String,
     pub(super) switch: Switch,
-    pub(super) recoveries: Acts,
+    pub(super) recoveries: RecoverySwitchReceiver,
     /// All MysqlCluster objects, whether managed or not.
     pub(super) known: watch::Receiver<Known>,
     /// Whether the initial list of resources has been read.
@@ -158,19 +158,19 @@ impl ClusterHandle {
     /// Creates a handle without a cached state, so that every read queries the task.
     pub(super) fn new(
         view: watch::Receiver<Option<ClusterView>>,
-        queries: mpsc::Sender<Ask>,
+        queries: mpsc::Sender<StateRequest>,
         resources: watch::Receiver<ClusterResources>,
     ) -> Self {
         Self { view, queries, resources, published: watch::channel(None).1 }
     }
 
     /// Adds the channel on which the task publishes its state.
-    pub(super) fn publishing(self, published: watch::Receiver<Option<Arc<Picture>>>) -> Self {
+    pub(super) fn publishing(self, published: watch::Receiver<Option<Arc<ClusterState>>>) -> Self {
         Self { published, ..self }
     }
 
     /// Requests the current cluster state from the task. Returns `None` if the task does not respond in time.
-    pub(super) async fn query(&self) -> Option<Arc<Picture>> {
+    pub(super) async fn query(&self) -> Option<Arc<ClusterState>> {
         let (sender, response) = oneshot::channel();
         let exchange = async {
             // Wait for channel capacity, so that many concurrent requests are served in turn instead of failing.
@@ -182,7 +182,7 @@ impl ClusterHandle {
 
     /// Returns the published cluster state if it is recent at `now` and the task is still running. Otherwise queries
     /// the task.
-    pub(super) async fn recent(&self, now: Mono) -> Option<Arc<Picture>> {
+    pub(super) async fn recent(&self, now: Mono) -> Option<Arc<ClusterState>> {
         let last = self.published.borrow().clone();
         match last.filter(|last| now.since_ms(last.snapshot.at) < CACHE_AGE_MAX_MS && self.view.has_changed().is_ok()) {
             Some(last) => Some(last),
@@ -278,7 +278,7 @@ impl Clusters for ApiBackend {
         self.registry.resources(cluster).objects.switchovers
     }
 
-    fn unserved(&self) -> Vec<Unserved> {
+    fn unserved(&self) -> Vec<UnmanagedCluster> {
         let refused = self.registry.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let entry = |(key, resources): (_, ClusterResources)| (key, resources.registered(), resources.objects.records);
         refused.into_iter().map(entry).collect()
@@ -304,7 +304,7 @@ impl Clusters for ApiBackend {
     }
 
     fn node(&self) -> Node {
-        let Standing { holder, leader_until, .. } = self.leader.standing();
+        let ElectionState { holder, leader_until, .. } = self.leader.standing();
         Node {
             name: self.pod_name.clone(),
             leader: holder.as_deref().map(lease::pod).map(str::to_owned),
@@ -317,22 +317,25 @@ impl Clusters for ApiBackend {
         Box::pin(self.leader.hand_over(to))
     }
 
-    fn ask(&self, cluster: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+    fn ask(&self, cluster: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult> {
         let (client, namespace, handle) =
             (self.client.clone(), cluster.namespace.clone(), self.registry.handle(cluster));
         Box::pin(async move {
             let record = match request {
-                Wish::Operation(spec) => return asked::operation(&client, &namespace, *spec).await.map(|()| None),
-                Wish::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await?,
-                Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await?,
+                ActionRequest::Operation(spec) => {
+                    return asked::operation(&client, &namespace, *spec).await.map(|()| None);
+                }
+                ActionRequest::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await?,
+                ActionRequest::Failover(spec) => asked::failover(&client, &namespace, *spec).await?,
             };
             // Wait until the cached state shows the new primary, because a script may request `master` or `downtimed`
             // next.
             let promoted =
                 record.status.as_ref().and_then(|status| status.new_primary.as_ref()?.parse::<ServerAddr>().ok());
             if let Some(mut handle) = handle.filter(|_| promoted.is_some()) {
-                let is_visible =
-                    |last: &Option<Arc<Picture>>| last.as_ref().is_none_or(|last| last.snapshot.primary == promoted);
+                let is_visible = |last: &Option<Arc<ClusterState>>| {
+                    last.as_ref().is_none_or(|last| last.snapshot.primary == promoted)
+                };
                 drop(timeout(PROMOTION_TIMEOUT, handle.published.wait_for(is_visible)).await);
             }
             Ok(Some(record))
@@ -359,7 +362,7 @@ impl Clusters for ApiBackend {
             // Wait until the cached state shows the change, because a script that began a downtime may list the
             // downtimes next.
             let maintenance = resources.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
-            let is_visible = |last: &Option<Arc<Picture>>| {
+            let is_visible = |last: &Option<Arc<ClusterState>>| {
                 last.as_ref()
                     .zip(maintenance.as_ref())
                     .is_none_or(|(last, maintenance)| last.policy.maintenance == *maintenance)
@@ -372,15 +375,15 @@ impl Clusters for ApiBackend {
     fn acknowledge(
         &self,
         cluster: &ClusterKey,
-        which: Which,
-        (user, comment): Said,
+        which: FailoverFilter,
+        (user, comment): Acknowledgment,
     ) -> BoxFuture<'_, Result<(), String>> {
         let records =
             self.registry.handle(cluster).map(|handle| Arc::clone(&handle.resources.borrow().objects.records));
         let namespace = cluster.namespace.clone();
         Box::pin(async move {
             let records = records.unwrap_or_default();
-            for record in records.iter().filter(|record| which(record) && unnoted(record)) {
+            for record in records.iter().filter(|record| which(record) && is_unacknowledged(record)) {
                 let name = record.name_any();
                 let done = acknowledge(&self.client, (&namespace, &name), &user, Some(&comment));
                 done.await.map_err(|error| error.to_string())?;
@@ -408,8 +411,8 @@ impl Clusters for ApiBackend {
         })
     }
 
-    fn switched(&self) -> Deeds {
-        self.switch.deeds()
+    fn switched(&self) -> AuditEntries {
+        self.switch.audit_entries()
     }
 
     fn reload(&self, file: String, user: String) -> BoxFuture<'_, Option<Result<String, String>>> {

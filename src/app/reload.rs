@@ -101,7 +101,7 @@ mod tests {
         core::status::ClusterView,
         engine::{
             facts::History,
-            picture::{Ask, Picture},
+            picture::{ClusterState, StateRequest},
         },
         http::orchestrator::router,
         import::orchestrator::reload::read,
@@ -123,12 +123,12 @@ mod tests {
     ) -> (Arc<ApiBackend>, watch::Sender<Option<ClusterView>>) {
         let backend = ApiBackend { files, ..api_backend(server).await };
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut received) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<StateRequest>(4);
         backend
             .registry
             .open(&shop(), ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         let snapshot = Cluster::primary_and_replicas(1).look();
-        let picture = Arc::new(Picture::new(snapshot, policy(), History::default(), None));
+        let picture = Arc::new(ClusterState::new(snapshot, policy(), History::default(), None));
         tokio::spawn(async move {
             while let Some(ask) = received.recv().await {
                 drop(ask.send(picture.clone()));

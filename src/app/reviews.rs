@@ -21,9 +21,9 @@ pub(super) struct Reviewer {
 
 impl Reviewer {
     async fn holder(&self, token: &SecretString) -> Result<Option<Holder>, CallError> {
-        let Some(user) = reviews::holder(&self.client, token).await? else { return Ok(None) };
-        let reads = reviews::may(&self.client, &user, &self.namespaces, READING).await?;
-        let changes = reads && reviews::may(&self.client, &user, &self.namespaces, CHANGING).await?;
+        let Some(user) = reviews::token_user(&self.client, token).await? else { return Ok(None) };
+        let reads = reviews::is_allowed(&self.client, &user, &self.namespaces, READING).await?;
+        let changes = reads && reviews::is_allowed(&self.client, &user, &self.namespaces, CHANGING).await?;
         Ok(Some(Holder { name: user.username.unwrap_or_default(), reads, changes }))
     }
 }

@@ -34,8 +34,8 @@ use crate::{
             validate::Desired,
         },
         routing::{
-            Wish, leftover,
-            outside::{ConsulWish, DnsWish, HostgroupsWish, ProxyWish, RouteSecret},
+            ServiceConfig, leftover,
+            outside::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
             readers::Readers,
         },
         secrets::{Loaded, SecretError},
@@ -65,11 +65,11 @@ pub(super) struct RouteContext {
 /// Configured route, with the servers to which it should point.
 #[derive(Debug, Clone, PartialEq)]
 enum Route {
-    Dns { spec: DnsWish, to: ServerAddr, epoch: Epoch },
-    Proxy { spec: ProxyWish, to: ServerAddr },
-    Hostgroups { spec: HostgroupsWish, groups: Vec<proxysql::Group> },
-    Keys { spec: ConsulWish, to: ServerAddr, epoch: Epoch },
-    Readers { spec: Wish, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+    Dns { spec: DnsRoute, to: ServerAddr, epoch: Epoch },
+    Proxy { spec: HaProxyRoute, to: ServerAddr },
+    Hostgroups { spec: ProxySqlRoute, groups: Vec<proxysql::Group> },
+    Keys { spec: ConsulRoute, to: ServerAddr, epoch: Epoch },
+    Readers { spec: ServiceConfig, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
 }
 
 impl Route {
@@ -169,7 +169,7 @@ async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>) 
     }
 }
 
-fn service_name(spec: &Wish) -> String {
+fn service_name(spec: &ServiceConfig) -> String {
     format!("Service {}", spec.service)
 }
 
@@ -177,7 +177,7 @@ fn proxy_name(name: &str) -> String {
     format!("proxy {name}")
 }
 
-fn keys_name(spec: &ConsulWish) -> String {
+fn keys_name(spec: &ConsulRoute) -> String {
     let datacenter = spec.datacenter.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
     format!("key {}{datacenter}", spec.key)
 }
@@ -199,10 +199,10 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
     let mut routes = Vec::new();
     if let Some(Writer { server: to, epoch, .. }) = view.writer.as_ref().filter(|writer| writer.sure) {
         let dns =
-            |spec: &DnsWish| (spec.name.clone(), Route::Dns { spec: spec.clone(), to: to.clone(), epoch: *epoch });
-        let proxy = |spec: &ProxyWish| (proxy_name(&spec.name), Route::Proxy { spec: spec.clone(), to: to.clone() });
+            |spec: &DnsRoute| (spec.name.clone(), Route::Dns { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+        let proxy = |spec: &HaProxyRoute| (proxy_name(&spec.name), Route::Proxy { spec: spec.clone(), to: to.clone() });
         let keys =
-            |spec: &ConsulWish| (keys_name(spec), Route::Keys { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+            |spec: &ConsulRoute| (keys_name(spec), Route::Keys { spec: spec.clone(), to: to.clone(), epoch: *epoch });
         routes.extend(specs.dns.iter().map(dns).chain(specs.proxies.iter().map(proxy)));
         routes.extend(specs.keys.iter().map(keys));
     }
@@ -219,7 +219,7 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
 
 /// Returns the desired members of each hostgroup. A hostgroup whose members are currently unknown is omitted, which
 /// leaves it unchanged.
-fn groups(spec: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
+fn groups(spec: &ProxySqlRoute, view: &ClusterView) -> Vec<proxysql::Group> {
     let writer = view.writer.as_ref().filter(|writer| writer.sure);
     let writer = writer.map(|writer| (spec.writer, proxysql::Members::Primary(writer.server.clone())));
     let readers = spec.reader.zip(view.readers.clone().map(proxysql::Members::Readers));
@@ -286,27 +286,27 @@ impl RouteController {
                     Some(name) => Some(self.secret(name, zone_key).await?),
                     None => None,
                 };
-                let DnsWish { server, zone, name, ttl_s, .. } = spec.clone();
-                let place = dns::Place { server, zone, name, ttl_s, key };
+                let DnsRoute { server, zone, name, ttl_s, .. } = spec.clone();
+                let place = dns::DnsRoute { server, zone, name, ttl_s, key };
                 let failed = |error: dns::DnsError| problem("DnsNotUpdated", &error);
                 let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
                 let current = current.map_ok(|hosts| hosts.into_iter().map(|host| (host, None)).collect());
                 access.check_free(cluster, &Slot::dns(spec), current).await?;
-                place.lead_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                place.point_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Proxy { spec, to } => {
-                let place = haproxy::Place { address: spec.address.clone(), server: spec.server.clone() };
+                let place = haproxy::BackendServer { address: spec.address.clone(), server: spec.server.clone() };
                 let failed = |error: haproxy::HaProxyError| problem("ProxyNotUpdated", &error);
                 let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
                 let current = current.map_ok(|at| at.iter().map(|(ip, port)| (ip.to_string(), Some(*port))).collect());
                 access.check_free(cluster, &Slot::haproxy(spec), current).await?;
-                place.lead_to(to, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                place.point_to(to, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Hostgroups { spec, groups } => {
                 let place = |loaded: &Loaded| {
                     let (user, password) = (loaded.text("username")?, loaded.text("password")?);
                     let user = user.expose_secret().to_owned();
-                    Ok(proxysql::Place { address: spec.address.clone(), user, password })
+                    Ok(proxysql::AdminInterface { address: spec.address.clone(), user, password })
                 };
                 let place = self.secret(&spec.secret, place).await?;
                 let failed = |error: proxysql::ProxySqlError| problem("ProxyNotUpdated", &error);
@@ -315,7 +315,7 @@ impl RouteController {
                         place.current(group.id, self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
                     access.check_free(cluster, &Slot::proxysql(spec, group.id), current).await?;
                 }
-                place.lead_to(groups, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                place.point_to(groups, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Keys { spec, to, epoch } => {
                 let parts = |loaded: &Loaded| Ok((loaded.text_opt("token")?, loaded.bytes("ca.crt").ok()));
@@ -323,15 +323,15 @@ impl RouteController {
                     Some(name) => self.secret(name, parts).await?,
                     None => (None, None),
                 };
-                let ConsulWish { url, key, datacenter, .. } = spec.clone();
-                let place = consul::Place { url, datacenter, key, token, ca };
+                let ConsulRoute { url, key, datacenter, .. } = spec.clone();
+                let place = consul::ConsulKeys { url, datacenter, key, token, ca };
                 let failed = |error: consul::ConsulError| problem("KeysNotUpdated", &error);
                 let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
                 access.check_free(cluster, &Slot::consul(spec), current).await?;
-                place.lead_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Readers { spec, to, leaving } => {
-                match timeout(self.within(SERVICE_TIMEOUT), self.readers.lead(spec, to, leaving)).await {
+                match timeout(self.within(SERVICE_TIMEOUT), self.readers.route_to(spec, to, leaving)).await {
                     Ok(result) => result.map_err(|error| problem(error.category(), &error)),
                     Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
                 }

@@ -11,7 +11,7 @@ use crate::{
     engine::{
         clock::SystemClock,
         ports::{Clock, Leadership},
-        turns::Turns,
+        turns::RecoveryLimiter,
     },
     k8s::{
         controller::{
@@ -41,7 +41,7 @@ pub(super) struct Shared {
     pub(super) events: Events,
     pub(super) jobs: Option<JobSettings>,
     pub(super) shutdown: Shutdown,
-    pub(super) limiter: Turns,
+    pub(super) limiter: RecoveryLimiter,
     pub(super) registry: ClusterRegistry,
     pub(super) traces: Traces,
     pub(super) owners: Owners,
@@ -98,7 +98,7 @@ impl Shared {
             metrics: Arc::new(Metrics::new("0").unwrap()),
             jobs: None,
             shutdown: Shutdown::default(),
-            limiter: Turns::default(),
+            limiter: RecoveryLimiter::default(),
             registry: ClusterRegistry::default(),
             traces: Traces::default(),
             owners: Owners::default(),

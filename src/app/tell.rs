@@ -13,7 +13,7 @@ use crate::{
     telemetry::{
         event::{
             Event,
-            recovery::{RecoveryPhase, StepTaken, TakenBack},
+            recovery::{JobTakenOver, RecoveryPhase, StepTaken},
         },
         metrics::Metrics,
     },
@@ -63,7 +63,7 @@ impl RecoveryReporter {
 
     /// Reports that the operator has taken over a recovery that it had delegated to a Job.
     pub(super) fn taken_back(&self, recovery: &Recovery, reason: &str, metrics: &Metrics) {
-        let fact = TakenBack { cluster: &self.key, record: &recovery.record, epoch: recovery.epoch.0, reason };
+        let fact = JobTakenOver { cluster: &self.key, record: &recovery.record, epoch: recovery.epoch.0, reason };
         fact.emit(metrics);
         for event in fact.kubernetes() {
             self.events.recovery(&self.key, &self.uid, &recovery.record, &event);

@@ -18,7 +18,7 @@ use crate::{
     telemetry::{
         event::{Event, trace::TraceLost},
         metrics::Metrics,
-        trace::Ended,
+        trace::FinishedRecovery,
     },
 };
 
@@ -46,13 +46,13 @@ pub struct Settings {
 
 /// Queue for the traces of finished recoveries. The default value discards them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Traces(Option<mpsc::Sender<Ended>>);
+pub(super) struct Traces(Option<mpsc::Sender<FinishedRecovery>>);
 
 impl Traces {
     /// Returns the queue and the future that sends its traces. The future completes once all clones of the queue are
     /// dropped and the queue is empty.
     pub(super) fn new(settings: Option<Settings>, metrics: &Arc<Metrics>) -> (Self, impl Future<Output = ()> + use<>) {
-        let (queue, mut waiting) = mpsc::channel::<Ended>(QUEUE);
+        let (queue, mut waiting) = mpsc::channel::<FinishedRecovery>(QUEUE);
         let (traces, metrics) = (Self(settings.is_some().then_some(queue)), Arc::clone(metrics));
         let work = async move {
             let Some(settings) = settings else { return };
@@ -72,18 +72,18 @@ impl Traces {
         let (Some(uid), Some(began), Ok(recovery)) = (record.uid(), record.began(), recovery_of(record)) else {
             return;
         };
-        if let Err(error) = queue.try_send(Ended { cluster: cluster.clone(), uid, began, recovery }) {
+        if let Err(error) = queue.try_send(FinishedRecovery { cluster: cluster.clone(), uid, began, recovery }) {
             lost(&error.into_inner(), "the queue of traces for the collector is full", metrics);
         }
     }
 }
 
-fn lost(Ended { cluster, recovery, .. }: &Ended, reason: &str, metrics: &Metrics) {
+fn lost(FinishedRecovery { cluster, recovery, .. }: &FinishedRecovery, reason: &str, metrics: &Metrics) {
     TraceLost { cluster, record: &recovery.record, reason }.emit(metrics);
 }
 
 impl Settings {
-    async fn deliver(&self, ended: &Ended) -> Result<(), String> {
+    async fn deliver(&self, ended: &FinishedRecovery) -> Result<(), String> {
         // Escape `$(`, which may occur in a server's error message. The HTTP client would treat it as a hook variable.
         let body = ended.request(&self.resource).to_string().replace("$(", "\\u0024(");
         let secret = |(name, value): (&String, &SecretString)| (name.clone(), value.expose_secret().to_owned());

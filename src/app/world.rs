@@ -20,7 +20,7 @@ use crate::{
         membership::Membership,
         observation::Observation,
         operation::Report,
-        recovery::{Hold, Part, Recovery},
+        recovery::{FailedRole, JobReservation, Recovery},
         request::Request,
         snapshot::scope::Scope,
         step::{Action, ActionError},
@@ -31,7 +31,7 @@ use crate::{
         clock::SystemClock,
         facts::History,
         ports::{Clock, Jobs, Journal, JournalError, Leadership, Servers},
-        turns::{Turn, Turns},
+        turns::{RecoveryLimiter, RecoveryPermit},
     },
     k8s::{operations::Operations, records::Records, routing::Routing, switchovers::Switchovers},
     mysql::execute::MysqlServers,
@@ -57,7 +57,7 @@ pub(super) struct ClusterPorts {
     pub(super) metrics: Arc<Metrics>,
     pub(super) reporter: RecoveryReporter,
     pub(super) shutdown: Shutdown,
-    pub(super) limiter: Turns,
+    pub(super) limiter: RecoveryLimiter,
 }
 
 /// Coordinates a shutdown or step-down with the tasks that act on servers. Clones share their state.
@@ -92,7 +92,7 @@ impl Shutdown {
     /// that cluster's clients now wait for the next leader.
     fn check_recovery(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let permitted = self.check_running();
-        if permitted.is_err() && recovery.part == Part::Primary && !recovery.cause.hands_over() {
+        if permitted.is_err() && recovery.part == FailedRole::Primary && !recovery.cause.is_switchover() {
             self.failover_blocked.store(true, Ordering::SeqCst);
         }
         permitted
@@ -162,8 +162,8 @@ impl Journal for ClusterPorts {
         }
     }
 
-    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
-        self.limiter.ask(cluster, priority, now)
+    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
+        self.limiter.try_acquire(cluster, priority, now)
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
@@ -179,7 +179,7 @@ impl Journal for ClusterPorts {
         Ok(History { operations: None, ..feed::history(&objects, self.records.key()) })
     }
 
-    async fn claim(&self, name: &str, executor: &str, over: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, name: &str, executor: &str, over: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         let recovery = passing("TakeOver", Box::pin(self.records.claim(name, executor, over))).await?;
         if let Some(over) = over {
             // The Job may have changed the endpoints, so drop the cached routing state.
@@ -248,7 +248,7 @@ impl Jobs for ClusterPorts {
     }
 
     async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        passing("Leave", Box::pin(self.records.leave(recovery))).await?;
+        passing("Leave", Box::pin(self.records.delegate_to_job(recovery))).await?;
         self.written(recovery);
         Ok(())
     }

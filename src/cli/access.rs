@@ -5,7 +5,7 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use crate::http::{
-    access::{Method, Power, Settings, proxy::Proxies, tls::Files},
+    access::{Method, Settings, WriteAccess, proxy::Proxies, tls::Files},
     orchestrator::timestamps::Timestamps,
 };
 
@@ -135,7 +135,7 @@ impl Access {
             (None, Some(_)) => return Err("--api-client-ca requires --api-tls".to_owned()),
             (None, None) => None,
         };
-        let power = Power { users: non_empty(self.api_power_users), groups: non_empty(self.api_power_groups) };
+        let power = WriteAccess { users: non_empty(self.api_power_users), groups: non_empty(self.api_power_groups) };
         let timestamps = match self.api_timestamps {
             TimestampFormat::Mixed => Timestamps::Mixed,
             TimestampFormat::Mysql => Timestamps::Mysql,

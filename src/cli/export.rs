@@ -8,7 +8,7 @@ use secrecy::SecretString;
 
 use super::fail;
 use crate::{
-    app::export::{self, Order, s3},
+    app::export::{self, ExportRequest, s3},
     core::{gtid::GtidSet, id::ServerAddr},
     mysql::options::{Account, Pem, Tls, TlsMode},
     telemetry::logging::{self, Format, Level},
@@ -113,7 +113,7 @@ pub(super) fn run(export: Export) -> ExitCode {
     }
 }
 
-fn order(args: Export) -> Result<Order, String> {
+fn order(args: Export) -> Result<ExportRequest, String> {
     let pem =
         |path: PathBuf| fs::read(&path).map(Pem).map_err(|error| format!("failed to read {}: {error}", path.display()));
     let ca = args.tls_ca.map(pem).transpose()?;
@@ -123,7 +123,7 @@ fn order(args: Export) -> Result<Order, String> {
     };
     let account = Account { user: secret("BATON_USERNAME")?, password: SecretString::from(secret("BATON_PASSWORD")?) };
     let names = args.tls_name.map(|name| (args.server.clone(), name)).into_iter().collect();
-    Ok(Order {
+    Ok(ExportRequest {
         tls: Tls::new(args.tls_mode.into(), ca, client, names),
         server: args.server,
         account,
@@ -155,7 +155,7 @@ fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
     }))
 }
 
-fn save(order: &Order) -> Result<(), String> {
+fn save(order: &ExportRequest) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
     let manifest = runtime.block_on(export::save(order)).map_err(|error| error.to_string())?;

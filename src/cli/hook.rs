@@ -19,7 +19,7 @@ use crate::{
         options::{Account, Pem},
         statement::Database,
     },
-    routing::dns::{Key, Place},
+    routing::dns::{DnsRoute, Key},
 };
 
 /// Key in an `http` hook's Secret that holds the CA for verifying the server. All other keys are sent as headers.
@@ -216,9 +216,9 @@ async fn update_dns(args: Dns) -> Result<String, String> {
     let Dns { server, zone, name, ttl_seconds: ttl_s, .. } = args;
     let to = args.to.host();
 
-    let place = Place { server, zone, name: name.clone(), ttl_s, key };
+    let place = DnsRoute { server, zone, name: name.clone(), ttl_s, key };
     let limit = Duration::from_secs(args.limit.timeout_seconds);
-    let changed = place.lead_to(to, args.epoch, limit).await.map_err(|error| error.to_string())?;
+    let changed = place.point_to(to, args.epoch, limit).await.map_err(|error| error.to_string())?;
     Ok(if changed { format!("{name} now points to {to}") } else { format!("{name} already points to {to}") })
 }
 

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     app::{
         JobSettings,
-        job::{self, Ended, JobError, Settings},
+        job::{self, JobError, JobOutcome, Settings},
     },
     core::recovery::Phase,
     k8s::jobs::{
@@ -164,12 +164,12 @@ fn run_failover(failover: Failover) -> ExitCode {
     let outcome = runtime.block_on(job::run(settings));
     runtime.shutdown_background();
     match outcome {
-        Ok(Ended::Idle(reason)) => {
+        Ok(JobOutcome::Idle(reason)) => {
             tracing::info!(%reason, "this Job has no failover to execute");
             ExitCode::SUCCESS
         }
-        Ok(Ended::Carried(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
-        Ok(Ended::Carried(record)) => fail(
+        Ok(JobOutcome::Carried(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
+        Ok(JobOutcome::Carried(record)) => fail(
             &format!("MysqlFailover {} ended in phase {:?}: {}", record.record, record.phase, record.message),
             EXIT_FAILED,
         ),

@@ -17,8 +17,8 @@ use jiff::Timestamp;
 use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
-    Access, Ended, Fault, Session, Target, Terminal, ack, doctor, explain, failover, history, logs, maintenance, pause,
-    report, simulate, status, switchover, topology,
+    Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, doctor, explain, failover, history, logs,
+    maintenance, pause, report, simulate, status, switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -73,12 +73,12 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
     match outcome {
         Ok(ended) => ExitCode::from(ended.code()),
         // The reader closed the pipe, as `head` does. That is not an error.
-        Err(Fault::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Err(PluginError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => fail(&error.to_string(), error.code()),
     }
 }
 
-async fn command(session: &mut Session, command: Command) -> Result<Ended, Fault> {
+async fn command(session: &mut Session, command: Command) -> Result<CommandOutcome, PluginError> {
     match command {
         Command::Status(args) => status::run(session, &args.into()).await,
         Command::Topology(args) => topology::run(session, &args.into()).await,
@@ -94,7 +94,7 @@ async fn command(session: &mut Session, command: Command) -> Result<Ended, Fault
         Command::History { target, print } => history::run(session, &target, print.output()).await,
         Command::Logs(args) => logs::run(session, &args.into()).await,
         Command::Report(args) => report::run(session, &args.into()).await,
-        Command::Completion { .. } => Ok(Ended::Done),
+        Command::Completion { .. } => Ok(CommandOutcome::Done),
     }
 }
 

@@ -2,7 +2,7 @@
 
 /// Context into which a value is inserted. It determines how the value is escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Inside {
+pub enum Escaping {
     /// Plain text. The value is not escaped.
     Text,
     /// A JSON string.
@@ -15,7 +15,7 @@ pub enum Inside {
 ///
 /// # Errors
 /// A message with the name of an unknown variable.
-pub fn fill(text: &str, inside: Inside, value: impl Fn(&str) -> Option<String>) -> Result<String, String> {
+pub fn fill(text: &str, inside: Escaping, value: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("$(") {
@@ -32,14 +32,14 @@ pub fn fill(text: &str, inside: Inside, value: impl Fn(&str) -> Option<String>) 
     Ok(filled)
 }
 
-fn escape(value: &str, inside: Inside) -> String {
+fn escape(value: &str, inside: Escaping) -> String {
     match inside {
-        Inside::Text => value.to_owned(),
-        Inside::Json => {
+        Escaping::Text => value.to_owned(),
+        Escaping::Json => {
             let quoted = serde_json::Value::from(value).to_string();
             quoted.trim_start_matches('"').get(..quoted.len().saturating_sub(2)).unwrap_or_default().to_owned()
         }
-        Inside::Url => value.bytes().map(percent_encode).collect(),
+        Escaping::Url => value.bytes().map(percent_encode).collect(),
     }
 }
 
@@ -48,11 +48,15 @@ fn percent_encode(byte: u8) -> String {
     if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::Escaping as Inside;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn filled(text: &str, inside: Inside) -> Result<String, String> {
+    fn filled(text: &str, inside: Escaping) -> Result<String, String> {
         let value = |name: &str| match name {
             "REASON" => Some("say \"hi\" & $(PASSWORD)\n".to_owned()),
             "QUOTE" => Some("\"".to_owned()),
@@ -63,17 +67,20 @@ mod tests {
 
     #[test]
     fn values_are_escaped_for_their_context() {
-        assert_eq!(filled("a $(REASON)b", Inside::Text).unwrap(), "a say \"hi\" & $(PASSWORD)\nb");
-        let json = filled(r#"{"why": "$(REASON)", "q": "$(QUOTE)"}"#, Inside::Json).unwrap();
+        assert_eq!(filled("a $(REASON)b", Escaping::Text).unwrap(), "a say \"hi\" & $(PASSWORD)\nb");
+        let json = filled(r#"{"why": "$(REASON)", "q": "$(QUOTE)"}"#, Escaping::Json).unwrap();
         let read: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(read["why"], "say \"hi\" & $(PASSWORD)\n");
         assert_eq!(read["q"], "\"");
-        assert_eq!(filled("/?q=$(REASON)", Inside::Url).unwrap(), "/?q=say%20%22hi%22%20%26%20%24%28PASSWORD%29%0A");
+        assert_eq!(filled("/?q=$(REASON)", Escaping::Url).unwrap(), "/?q=say%20%22hi%22%20%26%20%24%28PASSWORD%29%0A");
     }
 
     #[test]
     fn non_variables_are_kept_and_unknown_variables_are_errors() {
-        assert_eq!(filled("costs 5$ $(REASON", Inside::Text).unwrap(), "costs 5$ $(REASON");
-        assert_eq!(filled("$(UNKNOWN)", Inside::Text).unwrap_err(), "unknown hook variable UNKNOWN; see docs/hooks.md");
+        assert_eq!(filled("costs 5$ $(REASON", Escaping::Text).unwrap(), "costs 5$ $(REASON");
+        assert_eq!(
+            filled("$(UNKNOWN)", Escaping::Text).unwrap_err(),
+            "unknown hook variable UNKNOWN; see docs/hooks.md"
+        );
     }
 }

@@ -9,7 +9,7 @@ use reqwest::{
 };
 use rustls::crypto::ring;
 
-use super::fill::{Inside, fill};
+use super::fill::{Escaping, fill};
 use crate::core::hook;
 
 /// Maximum number of characters of an error response that are quoted in the error message.
@@ -91,7 +91,7 @@ async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, Strin
         return Err(too_long());
     }
     let mut body = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(|error| words(&error))? {
+    while let Some(part) = response.chunk().await.map_err(|error| error_message(&error))? {
         if body.len().saturating_add(part.len()) > max_bytes {
             return Err(too_long());
         }
@@ -107,9 +107,9 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
     let headers = headers(request, value)?;
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_lowercase();
     let inside = match () {
-        () if kind.contains("json") => Inside::Json,
-        () if kind.contains("urlencoded") => Inside::Url,
-        () => Inside::Text,
+        () if kind.contains("json") => Escaping::Json,
+        () if kind.contains("urlencoded") => Escaping::Url,
+        () => Escaping::Text,
     };
     let body = match &request.body {
         Some(body) => fill(body, inside, value)?,
@@ -118,7 +118,7 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
         None => serde_json::json!(variables).to_string(),
     };
     let method = Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?;
-    let url = fill(&request.url, Inside::Url, value)?;
+    let url = fill(&request.url, Escaping::Url, value)?;
     // Do not follow redirects, so that the server cannot have the secret headers sent to another host.
     let mut client = Client::builder().timeout(request.timeout).redirect(Policy::none());
     if let Some(pem) = &request.ca {
@@ -128,8 +128,8 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
         }
         client = client.tls_certs_only(found);
     }
-    let client = client.build().map_err(|error| words(&error))?;
-    client.request(method, url).headers(headers).body(body).send().await.map_err(|error| words(&error))
+    let client = client.build().map_err(|error| error_message(&error))?;
+    client.request(method, url).headers(headers).body(body).send().await.map_err(|error| error_message(&error))
 }
 
 fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> Result<HeaderMap, String> {
@@ -146,7 +146,7 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
         Ok::<_, String>(())
     };
     for (name, text) in &request.headers {
-        add(name, &fill(text, Inside::Text, value)?)?;
+        add(name, &fill(text, Escaping::Text, value)?)?;
     }
     for (name, text) in &request.secret_headers {
         add(name, text.trim())?;
@@ -156,7 +156,7 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
 }
 
 /// Formats an error with its causes. Omits the URL, which may contain secrets.
-pub(crate) fn words(error: &reqwest::Error) -> String {
+pub(crate) fn error_message(error: &reqwest::Error) -> String {
     let mut text = match () {
         () if error.is_timeout() => "the request timed out".to_owned(),
         () if error.is_connect() => "failed to connect".to_owned(),

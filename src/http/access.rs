@@ -81,7 +81,7 @@ pub struct Settings {
     /// Authentication method.
     pub method: Method,
     /// Users and groups with write permission.
-    pub power: Power,
+    pub power: WriteAccess,
     /// TLS certificate files, or `None` for plain HTTP.
     pub tls: Option<tls::Files>,
     /// Format of timestamps in responses.
@@ -91,14 +91,14 @@ pub struct Settings {
 /// Users and groups with write permission. Users who authenticate with a Kubernetes token get their permissions from
 /// RBAC instead.
 #[derive(Debug, Clone, Default)]
-pub struct Power {
+pub struct WriteAccess {
     /// User names. `*` matches every user.
     pub users: Vec<String>,
     /// Groups whose members have write permission.
     pub groups: Vec<String>,
 }
 
-impl Power {
+impl WriteAccess {
     fn includes(&self, user: &str, groups: &[String]) -> bool {
         self.users.iter().any(|one| one == user || one == ALL_USERS)
             || groups.iter().any(|one| self.groups.contains(one))
@@ -108,7 +108,7 @@ impl Power {
 /// State of the middleware that authenticates and authorizes each request.
 pub struct Access {
     authenticator: Authenticator,
-    power: Power,
+    power: WriteAccess,
     failures: Failures,
     queues: LoginQueues,
 }
@@ -133,7 +133,7 @@ impl Access {
     ///
     /// # Errors
     /// Returns a message if the password file cannot be read or contains an unusable hash.
-    pub fn new(method: Method, power: Power, reviews: Arc<dyn Reviews>) -> Result<Self, String> {
+    pub fn new(method: Method, power: WriteAccess, reviews: Arc<dyn Reviews>) -> Result<Self, String> {
         let authenticator = match method {
             Method::None => Authenticator::None,
             Method::Basic(file) => Authenticator::Basic(Users::new(file)?),
@@ -349,6 +349,10 @@ fn log_write_request(parts: &Parts, caller: &Caller) {
     let call = parts.uri.path();
     tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "received an API write request");
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::WriteAccess as Power;
 
 #[cfg(test)]
 mod tests;

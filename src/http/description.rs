@@ -10,7 +10,7 @@ use super::{
     orchestrator::{
         self,
         paths::PREFIX,
-        table::{Answer, Call},
+        table::{Call, ResponseFormat},
     },
 };
 
@@ -160,16 +160,16 @@ fn operation(call: &Call, schemas: &mut SchemaGenerator) -> Value {
 }
 
 /// Returns the schema of a successful response, or `None` for a call that never succeeds.
-fn answer(answer: Answer, schemas: &mut SchemaGenerator) -> Option<Value> {
+fn answer(answer: ResponseFormat, schemas: &mut SchemaGenerator) -> Option<Value> {
     match answer {
-        Answer::Plain(shape) => Some(shape(schemas).to_value()),
-        Answer::Wrapped(shape) => {
+        ResponseFormat::Plain(shape) => Some(shape(schemas).to_value()),
+        ResponseFormat::Wrapped(shape) => {
             let details = shape(schemas).to_value();
             Some(json!({
                 "allOf": [{ "$ref": "#/components/schemas/Done" }, { "properties": { "Details": details } }],
             }))
         }
-        Answer::Refused => None,
+        ResponseFormat::Refused => None,
     }
 }
 

@@ -49,7 +49,7 @@ use tower::{Layer, util::MapRequestLayer};
 use tower_http::compression::CompressionLayer;
 
 use self::{
-    acts::Wish,
+    acts::ActionRequest,
     cluster::Cluster,
     meta::Node,
     table::{Call, Table},
@@ -57,7 +57,7 @@ use self::{
 use crate::{
     api::{
         MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchover,
-        mysql_registration::Deed,
+        mysql_registration::AuditEntry,
     },
     core::{
         gtid::GtidSet,
@@ -85,7 +85,7 @@ pub trait Clusters: Send + Sync + 'static {
 
     /// Returns the clusters that the operator cannot manage. They are absent from the lists, but the audit log includes
     /// them.
-    fn unserved(&self) -> Vec<Unserved> {
+    fn unserved(&self) -> Vec<UnmanagedCluster> {
         Vec::new()
     }
 
@@ -124,11 +124,11 @@ pub trait Clusters: Send + Sync + 'static {
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>>;
 
     /// Requests an operation, switchover or failover on a cluster and waits until it ends.
-    fn ask(&self, cluster: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked>;
+    fn ask(&self, cluster: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult>;
 
     /// Runs an operation to its end, and returns whether it had anything to do.
     fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
-        Box::pin(async move { self.ask(cluster, Wish::Operation(Box::new(spec))).await.map(|_| true) })
+        Box::pin(async move { self.ask(cluster, ActionRequest::Operation(Box::new(spec))).await.map(|_| true) })
     }
 
     /// Updates the cluster's `MysqlRegistration` and waits until the change takes effect.
@@ -139,8 +139,8 @@ pub trait Clusters: Send + Sync + 'static {
     fn acknowledge(
         &self,
         cluster: &ClusterKey,
-        which: Which,
-        acknowledgment: Said,
+        which: FailoverFilter,
+        acknowledgment: Acknowledgment,
     ) -> BoxFuture<'_, Result<(), String>>;
 
     /// Checks whether automatic recoveries are enabled globally.
@@ -151,8 +151,8 @@ pub trait Clusters: Send + Sync + 'static {
 
     /// Returns the audit entries for enabling and disabling recoveries globally, oldest first. The default
     /// implementation returns none.
-    fn switched(&self) -> Deeds {
-        Deeds::new()
+    fn switched(&self) -> AuditEntries {
+        AuditEntries::new()
     }
 
     /// Applies an orchestrator configuration file to all clusters, records who requested it, and returns a report on
@@ -167,10 +167,10 @@ pub trait Clusters: Send + Sync + 'static {
 pub type Change = Box<dyn Fn(&mut MysqlRegistrationSpec) -> Result<(), String> + Send + Sync>;
 
 /// Audit entries: changes and their authors.
-pub type Deeds = Vec<Deed>;
+pub type AuditEntries = Vec<AuditEntry>;
 
 /// A cluster that the operator cannot manage, with its registration and failover records.
-pub type Unserved = (ClusterKey, Arc<MysqlRegistrationSpec>, Arc<Vec<MysqlFailover>>);
+pub type UnmanagedCluster = (ClusterKey, Arc<MysqlRegistrationSpec>, Arc<Vec<MysqlFailover>>);
 
 /// Spec of a requested operation.
 pub type OperationSpec = MysqlOperationSpec;
@@ -182,14 +182,14 @@ pub type Operations = Arc<Vec<MysqlOperation>>;
 pub type Switchovers = Arc<Vec<MysqlSwitchover>>;
 
 /// Author and comment for acknowledging a recovery.
-pub type Said = (String, String);
+pub type Acknowledgment = (String, String);
 
 /// Predicate that selects failover records.
-pub type Which = Box<dyn Fn(&MysqlFailover) -> bool + Send + Sync>;
+pub type FailoverFilter = Box<dyn Fn(&MysqlFailover) -> bool + Send + Sync>;
 
 /// Result of a requested action: the failover record if the action was a failover or switchover, or a message that
 /// explains why it failed.
-pub type Asked = Result<Option<MysqlFailover>, String>;
+pub type ActionResult = Result<Option<MysqlFailover>, String>;
 
 /// Shared state of the handlers.
 type Backend = Arc<dyn Clusters>;
@@ -217,7 +217,7 @@ impl IntoResponse for ApiError {
 }
 
 /// Also serves `api` under `prefix`, like orchestrator's `URLPrefix` setting.
-pub fn below(prefix: &str, api: Router) -> Router {
+pub fn with_prefix(prefix: &str, api: Router) -> Router {
     let prefix = format!("/{}", prefix.trim_matches('/'));
     let strip = move |path: &str| match path.strip_prefix(&prefix) {
         Some("") => "/".to_owned(),
@@ -304,6 +304,13 @@ pub(super) fn refused(status: StatusCode, message: impl Into<String>) -> Respons
     let envelope = Envelope { code: "ERROR", message: message.into(), details: Value::Null };
     (status, Json(envelope)).into_response()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    Acknowledgment as Said, ActionResult as Asked, AuditEntries as Deeds, FailoverFilter as Which,
+    UnmanagedCluster as Unserved, with_prefix as below,
+};
 
 #[cfg(test)]
 pub(super) mod tests;

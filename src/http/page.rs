@@ -39,11 +39,11 @@ use tower_http::compression::{
 };
 
 use self::live::Live;
-use super::orchestrator::{Asked, Clusters, Deeds, Operations, acts::Wish, meta::Node};
+use super::orchestrator::{ActionResult, AuditEntries, Clusters, Operations, acts::ActionRequest, meta::Node};
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistrationSpec, MysqlSwitchover, MysqlSwitchoverSpec},
     core::id::ClusterKey,
-    engine::picture::Picture,
+    engine::picture::ClusterState,
     words::pods::PodNames,
 };
 
@@ -65,7 +65,7 @@ pub trait Source: Send + Sync + 'static {
     fn check(&self, key: &ClusterKey, request: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>>;
 
     /// Requests an operation, switchover or failover on a cluster and waits until it ends.
-    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked>;
+    fn ask(&self, key: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult>;
 
     /// Persists a pause, a maintenance or an acknowledged recovery.
     fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
@@ -85,7 +85,7 @@ pub struct Cluster {
     /// Spec of the cluster's `MysqlRegistration`, including its audit entries.
     pub registered: Arc<MysqlRegistrationSpec>,
     /// Cached cluster state, or `None` if this operator replica is not probing the cluster.
-    pub picture: Option<Arc<Picture>>,
+    pub picture: Option<Arc<ClusterState>>,
 }
 
 impl Cluster {
@@ -114,7 +114,7 @@ pub enum Change {
         /// Server address.
         server: String,
         /// Maintenance to begin, or `None` to end it.
-        rest: Option<Rest>,
+        rest: Option<MaintenanceRequest>,
     },
     /// Acknowledges a recovery.
     Acknowledge {
@@ -129,7 +129,7 @@ pub enum Change {
 
 /// Maintenance of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rest {
+pub struct MaintenanceRequest {
     /// Time at which the maintenance expires.
     pub until: Timestamp,
     /// Reason that the user gave.
@@ -191,7 +191,7 @@ struct PageData {
     clusters: Vec<Cluster>,
     operations: BTreeMap<ClusterKey, Operations>,
     /// Audit entries for enabling and disabling recoveries globally.
-    switched: Deeds,
+    switched: AuditEntries,
     /// Whether automatic recoveries are enabled globally.
     recoveries_enabled: bool,
     node: Node,
@@ -330,3 +330,7 @@ async fn show(State(shared): State<Shared>, uri: Uri, Query(search): Query<Searc
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::MaintenanceRequest as Rest;

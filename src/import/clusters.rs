@@ -88,7 +88,7 @@ fn too_many(name: &str, count: usize) -> Option<String> {
 
 /// Returns a default spec in which all failover modes are `DetectOnly`.
 #[must_use]
-pub fn watched(secret_name: String) -> MysqlClusterSpec {
+pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
     let only = Mode::DetectOnly;
     MysqlClusterSpec {
         cluster_name: None,
@@ -124,6 +124,10 @@ pub fn server(addr: &ServerAddr) -> Server {
         promotion: None,
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::detect_only_spec as watched;
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use self::file::{File, Section};
 use super::{
     Imported, Options, Refused, bounded,
-    clusters::{Named, listed, server, watched},
+    clusters::{Named, detect_only_spec, listed, server},
     manifest,
     report::{Report, ReportBuilder, ReportInput},
     shortened,
@@ -47,7 +47,7 @@ fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> R
     let mut spec = MysqlClusterSpec {
         cluster_name: Some(name.clone()).filter(|name| *name != object),
         hooks: hooks::hooks(&cluster, options, &mut report),
-        ..watched(secret.clone())
+        ..detect_only_spec(secret.clone())
     };
     let ports: BTreeSet<_> = servers.iter().map(|(addr, _)| addr.port()).collect();
     if let (Some(port), 1) = (ports.first(), ports.len()) {

@@ -4,7 +4,7 @@
 
 use kube::{Resource, ResourceExt, core::DeserializeGuard};
 
-use crate::api::{MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, mysql_registration::Deed};
+use crate::api::{MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, mysql_registration::AuditEntry};
 
 /// Longest value of a log field, in characters. An annotation can be much longer.
 const FIELD_LEN_MAX: usize = 256;
@@ -28,7 +28,7 @@ pub(super) trait Audited: Resource<DynamicType = ()> {
 
 impl Audited for MysqlRegistration {
     fn entries(&self) -> (String, Vec<Entry>) {
-        let entry = |change: &Deed| Entry {
+        let entry = |change: &AuditEntry| Entry {
             action: change.what.clone(),
             server: change.server.clone().unwrap_or_default(),
             author: change.by.clone(),

@@ -53,7 +53,7 @@ pub fn acknowledgement(user: &str, comment: Option<&str>) -> Value {
 
 /// Builds a `spec.maintenance` entry for one server.
 #[must_use]
-pub fn rest(server: &str, until: Timestamp, reason: String, owner: String) -> Maintenance {
+pub fn maintenance_entry(server: &str, until: Timestamp, reason: String, owner: String) -> Maintenance {
     Maintenance { servers: vec![server.to_owned()], until: Time(until), reason, owner: Some(owner) }
 }
 
@@ -129,6 +129,10 @@ pub async fn acknowledge(
     let patch = Patch::Merge(acknowledgement(user, comment));
     call("annotate the MysqlFailover", api.patch(record, &params, &patch)).await.map(drop)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::maintenance_entry as rest;
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ const MESSAGE_LEN_MAX: usize = 32768;
 
 /// Desired content of a condition, without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredCondition {
     /// Condition type, for example `Ready`.
     pub type_: &'static str,
     /// Condition status: true, false or unknown.
@@ -21,7 +21,7 @@ pub struct Wanted {
     pub message: String,
 }
 
-impl Wanted {
+impl DesiredCondition {
     /// Creates a condition.
     #[must_use]
     pub fn new(type_: &'static str, truth: Truth, reason: &str, message: &str) -> Self {
@@ -32,9 +32,9 @@ impl Wanted {
 /// Returns the `Ready`, `Reconciling` and `Stalled` conditions of a resource that runs once, such as a failover.
 /// `succeeded` is the result, or `None` while it is still running.
 #[must_use]
-pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str) -> [Wanted; 3] {
+pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str) -> [DesiredCondition; 3] {
     let reason = format!("{phase:?}");
-    let condition = |type_, holds: bool| Wanted::new(type_, Truth::from(holds), &reason, message);
+    let condition = |type_, holds: bool| DesiredCondition::new(type_, Truth::from(holds), &reason, message);
     [
         condition("Ready", succeeded == Some(true)),
         condition("Reconciling", succeeded.is_none()),
@@ -52,8 +52,13 @@ pub fn cut(text: &str, len: usize) -> &str {
 /// Renders the conditions `wanted` in the given order. A condition whose status is unchanged keeps its transition time
 /// from `previous`. Conditions of other types are kept, because another controller may have added them.
 #[must_use]
-pub fn render(previous: &[Condition], wanted: &[Wanted], generation: Option<i64>, now: Timestamp) -> Vec<Condition> {
-    let render = |wanted: &Wanted| {
+pub fn render(
+    previous: &[Condition],
+    wanted: &[DesiredCondition],
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let render = |wanted: &DesiredCondition| {
         let before = previous.iter().find(|condition| condition.type_ == wanted.type_);
         let same = before.filter(|before| before.status == wanted.truth.as_str());
         Condition {
@@ -69,6 +74,10 @@ pub fn render(previous: &[Condition], wanted: &[Wanted], generation: Option<i64>
     wanted.iter().map(render).chain(foreign.cloned()).collect()
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::DesiredCondition as Wanted;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,18 +88,18 @@ mod tests {
 
     #[test]
     fn transition_time_changes_only_with_the_status() {
-        let first = render(&[], &[Wanted::new("Ready", Truth::True, "Up", "all is well")], Some(1), at(1));
-        let reworded = render(&first, &[Wanted::new("Ready", Truth::True, "Fine", "still")], Some(2), at(2));
+        let first = render(&[], &[DesiredCondition::new("Ready", Truth::True, "Up", "all is well")], Some(1), at(1));
+        let reworded = render(&first, &[DesiredCondition::new("Ready", Truth::True, "Fine", "still")], Some(2), at(2));
         assert_eq!(reworded[0].last_transition_time.0, at(1));
         assert_eq!(reworded[0].reason, "Fine");
-        let down = render(&reworded, &[Wanted::new("Ready", Truth::False, "Down", "")], Some(2), at(3));
+        let down = render(&reworded, &[DesiredCondition::new("Ready", Truth::False, "Down", "")], Some(2), at(3));
         assert_eq!(down[0].last_transition_time.0, at(3));
     }
 
     #[test]
     fn conditions_of_other_controllers_are_kept() {
-        let theirs = render(&[], &[Wanted::new("Theirs", Truth::True, "X", "")], None, at(1));
-        let both = render(&theirs, &[Wanted::new("Ready", Truth::Unknown, "Y", "")], None, at(2));
+        let theirs = render(&[], &[DesiredCondition::new("Theirs", Truth::True, "X", "")], None, at(1));
+        let both = render(&theirs, &[DesiredCondition::new("Ready", Truth::Unknown, "Y", "")], None, at(2));
         assert_eq!(both.iter().map(|condition| condition.type_.as_str()).collect::<Vec<_>>(), ["Ready", "Theirs"]);
     }
 

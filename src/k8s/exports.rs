@@ -103,7 +103,7 @@ impl Target {
 
 /// Export settings of a cluster: the destination, and how the Job connects to MySQL.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Wish {
+pub struct ExportSettings {
     target: Target,
     credentials: String,
     tls: Tls,
@@ -113,9 +113,9 @@ pub struct Wish {
 
 /// Returns the export settings, or `None` if the spec configures no destination.
 #[must_use]
-pub fn wish(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<Wish> {
+pub fn export_settings(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
-    Some(Wish {
+    Some(ExportSettings {
         target: Target::of(spec.failover.export.as_ref()?)?,
         credentials: spec.credentials.secret_name.clone(),
         tls: spec.tls.clone(),
@@ -125,7 +125,7 @@ pub fn wish(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> 
 
 /// Returns the servers whose export has succeeded according to the status, with the name of each export Job.
 #[must_use]
-pub fn saved(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
+pub fn exported_servers(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
     let saved = status.quarantined.iter().filter_map(|entry| {
         let export = entry.export.as_ref().filter(|export| export.state == ExportState::Succeeded)?;
         Some((entry.address.parse().ok()?, export.job.clone()))
@@ -149,7 +149,7 @@ impl Export {
     /// Describes the export of the errant transactions of the server `entry`. Returns `None` while their GTID set can
     /// still grow.
     #[must_use]
-    pub fn of(key: &ClusterKey, uid: &str, config: &Wish, entry: &Quarantined) -> Option<Self> {
+    pub fn of(key: &ClusterKey, uid: &str, config: &ExportSettings, entry: &Quarantined) -> Option<Self> {
         let set = entry.extra.as_ref()?.to_string();
         let record = entry.record.as_deref().unwrap_or_default();
         let purpose = format!("{uid}|{record}|{}|{set}|{}", entry.server, config.target.identity());
@@ -172,7 +172,13 @@ impl Export {
 
     /// Builds the definition of the export Job.
     #[must_use]
-    pub fn task<'a>(&self, key: &'a ClusterKey, uid: &'a str, config: &Wish, entry: &'a Quarantined) -> Task<'a> {
+    pub fn task<'a>(
+        &self,
+        key: &'a ClusterKey,
+        uid: &'a str,
+        config: &ExportSettings,
+        entry: &'a Quarantined,
+    ) -> Task<'a> {
         let mut env = vec![
             text("BATON_SERVER", entry.server.to_string()),
             text("BATON_EXTRA", &self.set),
@@ -217,6 +223,10 @@ impl Export {
     }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ExportSettings as Wish, export_settings as wish, exported_servers as saved};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,8 +247,8 @@ mod tests {
         ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
     }
 
-    fn config(target: Target) -> Wish {
-        Wish { target, credentials: "shop".to_owned(), tls: Tls::default(), names: BTreeMap::new() }
+    fn config(target: Target) -> ExportSettings {
+        ExportSettings { target, credentials: "shop".to_owned(), tls: Tls::default(), names: BTreeMap::new() }
     }
 
     fn bucket() -> S3Export {

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 
 use super::{
     cache,
-    conditions::{self, Wanted},
+    conditions::{self, DesiredCondition},
     deadline::{CallError, LIST, call, within},
     secrets::{SecretError, fetch},
 };
@@ -155,7 +155,7 @@ impl Fleet {
 
     /// Checks whether `other` has the same spec.
     #[must_use]
-    pub fn wishes_as(&self, other: &Self) -> bool {
+    pub fn has_same_spec(&self, other: &Self) -> bool {
         self.object.spec == other.object.spec
     }
 
@@ -251,7 +251,7 @@ async fn request(secrets: &Api<Secret>, http: &HttpSource) -> Result<Source, Sec
 
 /// Result of one synchronization of a fleet with its inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct SyncResult {
     /// Number of clusters in the inventory. `None` if the inventory could not be read.
     pub clusters: Option<usize>,
     /// Number of the fleet's `MysqlCluster` objects that the inventory does not list.
@@ -264,7 +264,7 @@ pub struct Found {
     pub reason: &'static str,
 }
 
-impl Found {
+impl SyncResult {
     /// Redacts `secrets` from the problems and warnings, which quote the inventory's errors and values.
     pub(crate) fn redacted(self, secrets: &[SecretString]) -> Self {
         let redacted = |problem: &String| redact(problem, secrets.iter().map(ExposeSecret::expose_secret));
@@ -324,7 +324,7 @@ impl Fleets {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn show(&self, fleet: &Fleet, found: Option<&Found>) -> Result<(), CallError> {
+    pub async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
         let (api, name) =
             (Api::<MysqlFleet>::namespaced(self.client.clone(), &fleet.key().namespace), &fleet.key().name);
         let mut object = call("read the MysqlFleet", api.get(name)).await?;
@@ -339,18 +339,19 @@ impl Fleets {
     }
 }
 
-fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i64>) -> MysqlFleetStatus {
-    let render = |wanted: [Wanted; 3]| conditions::render(&before.conditions, &wanted, generation, Timestamp::now());
+fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Option<i64>) -> MysqlFleetStatus {
+    let render =
+        |wanted: [DesiredCondition; 3]| conditions::render(&before.conditions, &wanted, generation, Timestamp::now());
     let Some(found) = found else {
         let wanted = [("Ready", Truth::Unknown), ("Reconciling", Truth::True), ("Stalled", Truth::False)];
-        let reading = |(type_, truth)| Wanted::new(type_, truth, "Reading", "the inventory is being read");
+        let reading = |(type_, truth)| DesiredCondition::new(type_, truth, "Reading", "the inventory is being read");
         let conditions = render(wanted.map(reading));
         return MysqlFleetStatus { observed_generation: generation, conditions, ..before.clone() };
     };
     let number = |count: usize| i64::try_from(count).ok();
     let short = |text: &String| conditions::cut(text, PROBLEM_LEN_MAX).to_owned();
     let message = found.problems.first().or(found.warnings.first()).map(short).unwrap_or_default();
-    let condition = |type_, holds: bool| Wanted::new(type_, Truth::from(holds), found.reason, &message);
+    let condition = |type_, holds: bool| DesiredCondition::new(type_, Truth::from(holds), found.reason, &message);
     let (healthy, transient) =
         (found.problems.is_empty(), TRANSIENT_REASONS.iter().any(|reason| reason.is(found.reason)));
     let stalled = !healthy && !transient;
@@ -411,6 +412,10 @@ fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SyncResult as Found;
+
 #[cfg(test)]
 mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -427,7 +432,7 @@ mod tests {
 
     #[test]
     fn conditions_distinguish_transient_failures_from_those_that_need_a_fix() {
-        let found = |problems: &[&str], reason| Found {
+        let found = |problems: &[&str], reason| SyncResult {
             clusters: Some(2),
             missing: 0,
             problems: problems.iter().map(|problem| (*problem).to_owned()).collect(),
@@ -458,7 +463,10 @@ mod tests {
     fn problems_do_not_quote_the_token_of_the_source() {
         let headers = [("Authorization".to_owned(), "Bearer t0ken-of-the-cmdb".to_owned())].into();
         let source = Source::Http { url: String::new(), pointer: String::new(), headers, ca: None };
-        let found = Found { problems: vec!["line 1: \"t0ken-of-the-cmdb\" is no port".to_owned()], ..Found::default() };
+        let found = SyncResult {
+            problems: vec!["line 1: \"t0ken-of-the-cmdb\" is no port".to_owned()],
+            ..SyncResult::default()
+        };
         assert_eq!(found.redacted(&source.secrets()).problems, ["line 1: \"[redacted]\" is no port"]);
     }
 

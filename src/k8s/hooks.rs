@@ -11,7 +11,10 @@ use super::{
     deadline::{CallError, call},
     jobs::{
         self, Task, Work,
-        pod::{Program, confined, mount, optional_secret, secret, secret_volume, text as variable, without_rights},
+        pod::{
+            Program, mount, optional_secret, restricted_container_context, restricted_pod_context, secret,
+            secret_volume, text as variable,
+        },
     },
 };
 use crate::{
@@ -20,7 +23,7 @@ use crate::{
         hooks::{FailurePolicy, HookEvent, HttpHook, JobHook, Rfc2136, SqlHook},
     },
     core::{
-        hook::{Event, Run, Wanted, variables},
+        hook::{Event, HookSpec, Run, variables},
         id::ClusterKey,
         recovery::Recovery,
     },
@@ -59,8 +62,8 @@ pub fn event_of(on: Event) -> HookEvent {
 
 /// Converts `spec.hooks` to the core's hook settings.
 #[must_use]
-pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
-    let wanted = |hook: &Hook| Wanted {
+pub fn wanted(hooks: &[Hook]) -> Vec<HookSpec> {
+    let wanted = |hook: &Hook| HookSpec {
         name: hook.name.clone(),
         on: hook.runs_on().map(read_event).collect(),
         aborts: hook.failure_policy == FailurePolicy::Abort,
@@ -72,7 +75,7 @@ pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
 
 /// Returns the reason why a hook must never be run, if there is one.
 pub(crate) fn refusal(hook: &Hook) -> Option<String> {
-    super::names::invalid_in_hook(hook).or_else(|| unsafe_line(hook))
+    super::names::invalid_in_hook(hook).or_else(|| unsafe_shell_reference(hook))
 }
 
 /// Returns an error message if a SQL or HTTP hook refers to an unknown variable. The CRD's validation rules cannot
@@ -91,7 +94,7 @@ pub fn problem(hook: &Hook) -> Option<String> {
 /// Only the common forms are recognized. Safety does not depend on this check, because a `$(NAME)` reference always
 /// expands to text without shell syntax.
 #[must_use]
-pub fn unsafe_line(hook: &Hook) -> Option<String> {
+pub fn unsafe_shell_reference(hook: &Hook) -> Option<String> {
     let name = referenced_names(script(hook.job.as_ref()?)?)
         .find(|name| name.starts_with("BATON_") || name.starts_with("ORC_"))?;
     Some(format!("the shell script uses $({name}), which would run the value as code; write \"${name}\" instead"))
@@ -140,7 +143,7 @@ pub async fn template(client: &Client, key: &ClusterKey, hook: &Hook) -> Result<
 /// Checks whether the event `on` of a running recovery is so old that Kubernetes may already have deleted its hook Job.
 /// A missing Job then does not prove that the hook has not run. `now_ms` is the wall-clock time.
 #[must_use]
-pub fn outlived(recovery: &Recovery, on: Event, now_ms: u64) -> bool {
+pub fn job_may_have_expired(recovery: &Recovery, on: Event, now_ms: u64) -> bool {
     let after_ms = match on {
         Event::OnFailureDetection | Event::PreFailover => Some(0),
         Event::PostPrimaryFailover => recovery.timings.writable,
@@ -153,7 +156,7 @@ pub fn outlived(recovery: &Recovery, on: Event, now_ms: u64) -> bool {
 
 /// Identifies one run of one hook, and so its Job.
 #[derive(Debug, Clone, Copy)]
-pub struct Occasion<'a> {
+pub struct HookInvocation<'a> {
     /// Namespace and name of the `MysqlCluster`.
     pub key: &'a ClusterKey,
     /// UID of the `MysqlCluster`.
@@ -167,7 +170,7 @@ pub struct Occasion<'a> {
     pub run: &'a Run,
 }
 
-impl Occasion<'_> {
+impl HookInvocation<'_> {
     /// Returns the name of the Job. Every leader derives the same name.
     #[must_use]
     pub fn job(&self) -> String {
@@ -305,7 +308,7 @@ fn of_job(job: &JobHook, mut env: Vec<EnvVar>) -> PodSpec {
             args: given(&job.args),
             env: Some(env),
             env_from: Some(job.env_from.clone()).filter(|sources| !sources.is_empty()),
-            security_context: Some(without_rights()),
+            security_context: Some(restricted_container_context()),
             volume_mounts: Some(vec![mount("tmp", "/tmp", true)]),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             ..Container::default()
@@ -314,7 +317,7 @@ fn of_job(job: &JobHook, mut env: Vec<EnvVar>) -> PodSpec {
         service_account_name: job.service_account_name.clone(),
         automount_service_account_token: Some(job.service_account_name.is_some()),
         enable_service_links: Some(false),
-        security_context: Some(confined()),
+        security_context: Some(restricted_pod_context()),
         volumes: Some(vec![scratch]),
         ..PodSpec::default()
     }
@@ -337,6 +340,10 @@ fn of_template(mut template: PodTemplateSpec, event_vars: &[EnvVar]) -> PodTempl
     }
     template
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{HookInvocation as Occasion, job_may_have_expired as outlived, unsafe_shell_reference as unsafe_line};
 
 #[cfg(test)]
 mod tests;

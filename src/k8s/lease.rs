@@ -56,7 +56,7 @@ pub fn pod(identity: &str) -> &str {
 
 /// Current state of the leader election, which any task can read at any time.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Standing {
+pub struct ElectionState {
     /// Time until which this process is the leader, on its monotonic clock. `None` if it is not the leader.
     pub leader_until: Option<Mono>,
     /// Holder of the Lease at the last read.
@@ -70,7 +70,7 @@ pub struct Standing {
 /// Handle through which the rest of the process reads its leadership state.
 #[derive(Debug, Clone)]
 pub struct Leader {
-    standing: watch::Receiver<Standing>,
+    standing: watch::Receiver<ElectionState>,
     api: Api<Lease>,
     name: String,
 }
@@ -78,7 +78,7 @@ pub struct Leader {
 impl Leader {
     /// Returns the current state of the election.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> ElectionState {
         self.standing.borrow().clone()
     }
 
@@ -116,7 +116,7 @@ pub struct Elector<C> {
     machine: Election,
     /// The Lease as last read or written. Used to preserve the fields that the election does not manage.
     last: Option<Lease>,
-    standing: watch::Sender<Standing>,
+    standing: watch::Sender<ElectionState>,
     /// Watch for a release of the Lease. Set only while this process is a standby.
     releases: Option<Releases>,
     failing: bool,
@@ -129,7 +129,7 @@ impl<C: Clock> Elector<C> {
     pub fn new(client: Client, settings: Settings, clock: Arc<C>) -> (Self, Leader) {
         let api: Api<Lease> = Api::namespaced(client, &settings.namespace);
         let machine = Election::new(&settings.identity, settings.timing);
-        let (standing, receiver) = watch::channel(Standing::default());
+        let (standing, receiver) = watch::channel(ElectionState::default());
         let pause = Duration::from_millis(settings.timing.retry_ms());
         let releases = Some(Releases::of(api.clone(), &settings, pause));
         let leader = Leader { standing: receiver, api: api.clone(), name: settings.name.clone() };
@@ -176,7 +176,7 @@ impl<C: Clock> Elector<C> {
     fn step(&mut self, input: Input) -> Effect {
         let effect = self.machine.step(self.clock.now(), input);
         let lease = self.machine.lease();
-        let new = Standing {
+        let new = ElectionState {
             leader_until: self.machine.leader_until(),
             holder: lease.and_then(|record| record.holder()).map(str::to_owned),
             transitions: lease.and_then(|record| record.transitions).unwrap_or(0),
@@ -270,3 +270,7 @@ impl<C: Clock> Elector<C> {
         Ok(Some(lease))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ElectionState as Standing;

@@ -45,7 +45,10 @@ fn is_finished(object: &MysqlOperation) -> bool {
 
 /// Returns the finished operations of `cluster`, each with its conditions.
 #[must_use]
-pub fn over<'a>(operations: &'a [MysqlOperation], cluster: &str) -> Vec<(&'a MysqlOperation, &'a [Condition])> {
+pub fn finished_operations<'a>(
+    operations: &'a [MysqlOperation],
+    cluster: &str,
+) -> Vec<(&'a MysqlOperation, &'a [Condition])> {
     let own = operations.iter().filter(|object| object.spec.cluster_name == cluster && is_finished(object));
     own.filter_map(|object| Some((object, object.status.as_ref()?.conditions.as_slice()))).collect()
 }
@@ -162,3 +165,7 @@ impl Operations {
         Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlOperation {name}")))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::finished_operations as over;

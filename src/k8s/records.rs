@@ -27,16 +27,16 @@ use tokio::sync::Mutex;
 
 use super::{
     cache,
-    conditions::{self, Wanted},
+    conditions::{self, DesiredCondition},
     deadline::{CallError, within},
 };
 use crate::{
     api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
     core::{
         id::ClusterKey,
-        recovery::{Part, Phase, Recovery},
+        recovery::{FailedRole, Phase, Recovery},
     },
-    engine::{ports::JournalError, turns::Turns},
+    engine::{ports::JournalError, turns::RecoveryLimiter},
     telemetry::metrics::phase_name,
 };
 use stored::StoredCluster;
@@ -61,7 +61,7 @@ pub struct Records {
     newest: Mutex<Option<MysqlFailover>>,
     /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
     /// has no permission to do.
-    limiter: Option<Turns>,
+    limiter: Option<RecoveryLimiter>,
 }
 
 /// Decision of one compare-and-swap attempt on an object's status.
@@ -370,7 +370,7 @@ fn record_swap(
 }
 
 /// Returns the conditions of a record in `phase`.
-fn phase_conditions(phase: Phase, message: &str) -> [Wanted; 3] {
+fn phase_conditions(phase: Phase, message: &str) -> [DesiredCondition; 3] {
     conditions::once(&phase, phase.finished().then_some(phase == Phase::Succeeded), message)
 }
 
@@ -386,8 +386,8 @@ fn epoch_swap(
     let wanted = i64::try_from(recovery.epoch.0).unwrap_or(i64::MAX);
     let holder = status.last_failover.as_ref().map(|last| last.record.as_str());
     match current.cmp(&wanted) {
-        std::cmp::Ordering::Equal if recovery.part == Part::IntermediatePrimary => Ok(Swap::Done),
-        _ if recovery.part == Part::IntermediatePrimary => {
+        std::cmp::Ordering::Equal if recovery.part == FailedRole::IntermediatePrimary => Ok(Swap::Done),
+        _ if recovery.part == FailedRole::IntermediatePrimary => {
             Err(JournalError::Lost(format!("the cluster is already at epoch {current}")))
         }
         std::cmp::Ordering::Greater => Err(JournalError::Lost(format!("the cluster is already at epoch {current}"))),

@@ -16,7 +16,7 @@ use super::{
     switch::Recoveries,
 };
 use crate::{
-    api::{FIELD_MANAGER, MysqlRegistration, MysqlRegistrationSpec, mysql_registration::Deed},
+    api::{FIELD_MANAGER, MysqlRegistration, MysqlRegistrationSpec, mysql_registration::AuditEntry},
     core::id::{ClusterKey, ServerAddr},
 };
 
@@ -28,7 +28,11 @@ const CAS_ATTEMPTS_MAX: u32 = 10;
 /// Servers with a registered downtime or maintenance are put under maintenance, and registered promotion rules are
 /// added. If recoveries are disabled globally, the cluster is paused.
 #[must_use]
-pub fn honouring(mut desired: Desired, registered: &MysqlRegistrationSpec, recoveries: &Recoveries) -> Desired {
+pub fn merge_registration(
+    mut desired: Desired,
+    registered: &MysqlRegistrationSpec,
+    recoveries: &Recoveries,
+) -> Desired {
     if let Recoveries::Disabled(reason) = recoveries {
         (desired.policy.paused, desired.policy.all_paused) = (true, Some(reason.clone()));
     }
@@ -105,7 +109,12 @@ pub async fn register(
 ///
 /// # Errors
 /// A message for the user if the entry may not have been written.
-pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, entry: &Deed) -> Result<(), String> {
+pub async fn append_audit_entry(
+    client: &Client,
+    cluster: &ClusterKey,
+    uid: &str,
+    entry: &AuditEntry,
+) -> Result<(), String> {
     let add = |registered: &mut MysqlRegistrationSpec| {
         registered.changes.push(entry.clone());
         Ok(())
@@ -113,6 +122,10 @@ pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, entry: &Deed
     let written = register(client, cluster, uid, &entry.by, &add).await;
     written.map(drop).map_err(|reason| format!("the change was applied, but its audit entry may be missing: {reason}"))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{append_audit_entry as note, merge_registration as honouring};
 
 #[cfg(test)]
 mod tests {
@@ -157,9 +170,9 @@ mod tests {
     #[tokio::test]
     async fn change_to_another_object_gets_an_audit_entry_in_the_registration() {
         let server = ApiServer::new();
-        let entry = Deed::new(Timestamp::now(), "pause", None, "ann at 10.0.0.1", "new disk");
+        let entry = AuditEntry::new(Timestamp::now(), "pause", None, "ann at 10.0.0.1", "new disk");
         for _ in 0..2 {
-            note(&server.client(), &key(), "u", &entry).await.unwrap();
+            append_audit_entry(&server.client(), &key(), "u", &entry).await.unwrap();
         }
         let stored = server.object("mysqlregistrations", "default", "shop").unwrap()["spec"].clone();
         assert_eq!(stored["changes"].as_array().unwrap().len(), 2, "{stored}");
@@ -168,7 +181,7 @@ mod tests {
             (&json!("pause"), &json!("new disk"))
         );
         server.set_faults(|_| Some(Fault::Refuse(503)));
-        let error = note(&server.client(), &key(), "u", &entry).await.unwrap_err();
+        let error = append_audit_entry(&server.client(), &key(), "u", &entry).await.unwrap_err();
         assert!(error.starts_with("the change was applied, but"), "{error}");
     }
 

@@ -30,7 +30,7 @@ const CONCURRENT_REVIEWS: usize = 8;
 ///
 /// # Errors
 /// [`CallError`].
-pub async fn holder(client: &Client, token: &SecretString) -> Result<Option<UserInfo>, CallError> {
+pub async fn token_user(client: &Client, token: &SecretString) -> Result<Option<UserInfo>, CallError> {
     let spec = TokenReviewSpec { token: token.expose_secret().to_owned(), audiences: None };
     let review = TokenReview { spec, ..TokenReview::default() };
     let api: Api<TokenReview> = Api::all(client.clone());
@@ -43,7 +43,7 @@ pub async fn holder(client: &Client, token: &SecretString) -> Result<Option<User
 ///
 /// # Errors
 /// [`CallError`].
-pub async fn may(
+pub async fn is_allowed(
     client: &Client,
     user: &UserInfo,
     namespaces: &[String],
@@ -83,6 +83,10 @@ fn review(user: &UserInfo, namespace: &str, (verb, resource): (&str, &str)) -> S
     SubjectAccessReview { spec, ..SubjectAccessReview::default() }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{is_allowed as may, token_user as holder};
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -110,16 +114,16 @@ mod tests {
     async fn token_is_resolved_to_a_user_whose_permissions_are_checked() {
         let (server, token) = (server(), |text: &str| SecretString::from(text.to_owned()));
         let client = server.client();
-        assert_eq!(holder(&client, &token("stolen")).await.unwrap(), None);
-        let ann = holder(&client, &token("hers")).await.unwrap().unwrap();
+        assert_eq!(token_user(&client, &token("stolen")).await.unwrap(), None);
+        let ann = token_user(&client, &token("hers")).await.unwrap().unwrap();
         for (namespaces, reads, changes) in
             [(&[][..], true, false), (&["prod"], true, true), (&["prod", "test"], true, false)]
         {
             let namespaces: Vec<String> = namespaces.iter().map(|name| (*name).to_owned()).collect();
-            let may = async |rights| may(&client, &ann, &namespaces, rights).await.unwrap();
+            let may = async |rights| is_allowed(&client, &ann, &namespaces, rights).await.unwrap();
             assert_eq!((may(READING).await, may(CHANGING).await), (reads, changes), "{namespaces:?}");
         }
         server.set_reviewer(|_| Value::Null);
-        assert!(!may(&client, &ann, &[], READING).await.unwrap(), "a review without a status denies access");
+        assert!(!is_allowed(&client, &ann, &[], READING).await.unwrap(), "a review without a status denies access");
     }
 }

@@ -70,7 +70,7 @@ impl RoutingError {
 
 /// Role of the servers to which a Service points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum ServiceRole {
     /// The writable primary.
     Primary,
     /// The replicas that receive read traffic.
@@ -79,13 +79,13 @@ pub enum Part {
 
 /// A Service that a cluster's spec requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wish {
+pub struct ServiceConfig {
     /// Name of the Service.
     pub service: String,
     /// Port of the Service.
     pub port: u16,
     /// Role of the servers behind the Service.
-    pub part: Part,
+    pub part: ServiceRole,
 }
 
 /// The primary Service of one cluster.
@@ -95,7 +95,7 @@ pub struct Routing {
     slices: Api<EndpointSlice>,
     key: ClusterKey,
     uid: String,
-    config: Wish,
+    config: ServiceConfig,
     /// Servers whose pods are being deleted.
     leaving: std::sync::Mutex<BTreeSet<ServerAddr>>,
     /// Cached state of the Service and its EndpointSlices, as last read or written.
@@ -135,7 +135,7 @@ impl Published {
 impl Routing {
     /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
     #[must_use]
-    pub fn new(client: &Client, key: ClusterKey, uid: &str, config: Wish) -> Self {
+    pub fn new(client: &Client, key: ClusterKey, uid: &str, config: ServiceConfig) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);
         Self {
@@ -169,7 +169,7 @@ impl Routing {
 
     /// Returns the Service settings with which this router was created.
     #[must_use]
-    pub fn wish(&self) -> &Wish {
+    pub fn config(&self) -> &ServiceConfig {
         &self.config
     }
 
@@ -299,7 +299,12 @@ fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
 }
 
 /// Creates the Service if it is missing, and updates it if it differs.
-async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &Wish) -> Result<(), RoutingError> {
+async fn ensure(
+    services: &Api<Service>,
+    key: &ClusterKey,
+    uid: &str,
+    config: &ServiceConfig,
+) -> Result<(), RoutingError> {
     if differs(services, key, uid, config).await? {
         apply(services, &config.service, "apply the Service", &service(key, uid, config)).await?;
     }
@@ -307,7 +312,12 @@ async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &W
 }
 
 /// Checks whether the Service is missing or differs from the desired one. Fails if Baton does not own it.
-async fn differs(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &Wish) -> Result<bool, RoutingError> {
+async fn differs(
+    services: &Api<Service>,
+    key: &ClusterKey,
+    uid: &str,
+    config: &ServiceConfig,
+) -> Result<bool, RoutingError> {
     let name = &config.service;
     let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;
     match claim(found.as_ref(), uid, &service(key, uid, config)) {
@@ -316,6 +326,10 @@ async fn differs(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &
         objects::Claim::AsWanted => Ok(false),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ServiceConfig as Wish, ServiceRole as Part};
 
 #[cfg(test)]
 mod tests;

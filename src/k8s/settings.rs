@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{deadline::call, registrations};
 use crate::{
-    api::{GROUP, MysqlCluster, VERSION, mysql_registration::Deed},
+    api::{GROUP, MysqlCluster, VERSION, mysql_registration::AuditEntry},
     core::id::ClusterKey,
 };
 
@@ -40,6 +40,6 @@ pub async fn apply(
     let params = PatchParams::apply(MANAGER).force();
     let written = call("update the MysqlCluster", api.patch(&cluster.name, &params, &Patch::Apply(&wanted))).await;
     written.map_err(|error| error.to_string())?;
-    let entry = Deed::new(Timestamp::now(), "reload-configuration", None, user, file);
-    registrations::note(client, cluster, uid, &entry).await
+    let entry = AuditEntry::new(Timestamp::now(), "reload-configuration", None, user, file);
+    registrations::append_audit_entry(client, cluster, uid, &entry).await
 }

@@ -21,7 +21,7 @@ use super::{
     deadline::{CallError, call},
     mirror::{self, Mirror},
 };
-use crate::api::{FIELD_MANAGER, mysql_registration::Deed};
+use crate::api::{FIELD_MANAGER, mysql_registration::AuditEntry};
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const CAS_ATTEMPTS_MAX: u32 = 5;
@@ -56,7 +56,7 @@ impl Recoveries {
 }
 
 /// Receiver of the global recovery switch. The value is `None` until the ConfigMap has been read.
-pub type Acts = watch::Receiver<Option<Recoveries>>;
+pub type RecoverySwitchReceiver = watch::Receiver<Option<Recoveries>>;
 
 /// Reads and writes the global recovery switch of one operator installation.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ pub struct Switch {
     namespace: String,
     name: String,
     /// Audit entries of the switch, as last read.
-    audit_entries: watch::Sender<Vec<Deed>>,
+    audit_entries: watch::Sender<Vec<AuditEntry>>,
 }
 
 impl std::fmt::Debug for Switch {
@@ -116,7 +116,7 @@ impl Switch {
     fn object(&self, before: Option<&ConfigMap>, on: bool, user: &str) -> ConfigMap {
         let (value, what) = if on { ("enabled", "enable-global-recoveries") } else { (OFF, DISABLE) };
         let mut audit_entries = before.map(audit_entries).unwrap_or_default();
-        Deed::add(&mut audit_entries, [Deed::new(Timestamp::now(), what, None, user, "")]);
+        AuditEntry::add(&mut audit_entries, [AuditEntry::new(Timestamp::now(), what, None, user, "")]);
         // Serializing timestamps and strings cannot fail.
         let audit_entries = serde_json::to_string(&audit_entries).unwrap_or_default();
         ConfigMap {
@@ -132,7 +132,7 @@ impl Switch {
 
     /// Returns the audit entries of the switch, oldest first. They are up to date only while `follow` is running.
     #[must_use]
-    pub fn deeds(&self) -> Vec<Deed> {
+    pub fn audit_entries(&self) -> Vec<AuditEntry> {
         self.audit_entries.borrow().clone()
     }
 
@@ -187,7 +187,7 @@ impl Switch {
 
     /// Builds the message that users see while recoveries are disabled. `last` is `None` after a manual edit of the
     /// ConfigMap, which leaves no audit entry.
-    fn disabled_message(&self, last: Option<&Deed>) -> String {
+    fn disabled_message(&self, last: Option<&AuditEntry>) -> String {
         let Self { namespace, name, .. } = self;
         let user = last
             .map(|entry| format!(" since {:.0} by {}", entry.at.0, without_client_ip(&entry.by)))
@@ -212,10 +212,14 @@ fn without_client_ip(by: &str) -> &str {
 }
 
 /// Parses the audit entries in the ConfigMap. Users can edit it, so invalid JSON counts as no entries.
-fn audit_entries(object: &ConfigMap) -> Vec<Deed> {
+fn audit_entries(object: &ConfigMap) -> Vec<AuditEntry> {
     let text = object.data.as_ref().and_then(|data| data.get(AUDIT_KEY));
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::RecoverySwitchReceiver as Acts;
 
 #[cfg(test)]
 mod tests {
@@ -259,7 +263,7 @@ mod tests {
         let mut stored = server.object("configmaps", "default", "baton-recoveries").unwrap();
         assert_eq!(stored["data"]["recoveries"], "enabled");
         assert_eq!(server.writes().len(), 2, "a missing ConfigMap already means enabled");
-        let audit_entries = switch.deeds();
+        let audit_entries = switch.audit_entries();
         let recorded: Vec<_> = audit_entries.iter().map(|entry| format!("{} {}", entry.by, entry.what)).collect();
         assert_eq!(recorded, ["disable", "enable"].map(|what| format!("ann at 10.0.0.1 {what}-global-recoveries")));
         let paused = |user: &str| {

@@ -18,7 +18,7 @@ use super::{
     deadline::{CallError, call, within},
     records::{
         BUDGET,
-        hooks::{Ran, status_of},
+        hooks::{HookRunState, status_of},
         translate::recovery_of,
     },
 };
@@ -33,7 +33,7 @@ use crate::{
         recovery::{Outcome, Recovery, StepRecord, Switchover},
         request::Request,
         step::Action,
-        switchover::{Check, Checked, Wish, write_block_ms},
+        switchover::{Check, Checked, SwitchoverOptions, write_block_ms},
     },
     engine::ports::JournalError,
 };
@@ -55,7 +55,7 @@ const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
 #[must_use]
-pub fn wished_before_deletion(labels: &BTreeMap<String, String>) -> bool {
+pub fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bool {
     labels.get(LABEL_ON_DELETION).is_some_and(|value| value == "SwitchOver")
 }
 
@@ -81,7 +81,10 @@ pub fn requests(
 
 /// Returns the finished switchovers of `cluster`, each with its conditions.
 #[must_use]
-pub fn over<'a>(switchovers: &'a [MysqlSwitchover], cluster: &str) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
+pub fn finished_switchovers<'a>(
+    switchovers: &'a [MysqlSwitchover],
+    cluster: &str,
+) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
     let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
     let statuses = own.filter_map(|object| Some((object, object.status.as_ref()?)));
     let finished = statuses.filter(|(_, status)| status.phase.is_some_and(SwitchoverPhase::finished));
@@ -104,7 +107,7 @@ pub struct Refused {
 /// Returns the recently refused switchovers of `cluster` whose `PostUnsuccessfulFailover` hooks have not run. Dry runs
 /// are excluded.
 #[must_use]
-pub fn untold(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
+pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
     let refused = |object: &MysqlSwitchover| {
         let status = object.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
         let ended = status.conditions.iter().find(|condition| condition.type_ == "Stalled")?.last_transition_time.0;
@@ -142,7 +145,7 @@ fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
         candidate: to.ok().flatten(),
         reason: spec.reason.clone().unwrap_or_default(),
         requested_by: spec.requested_by.clone().unwrap_or_default(),
-        switchover: Some(Wish {
+        switchover: Some(SwitchoverOptions {
             dry_run: spec.dry_run,
             max_block_ms: spec.max_write_block.as_ms(),
             patience_ms: left_ms.flatten().unwrap_or(CHECK_RETRY_MS),
@@ -345,7 +348,7 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
     /// write took effect.
-    pub async fn ran(&self, switchover: &Switchover, runs: &[Ran]) -> Result<(), JournalError> {
+    pub async fn save_hook_runs(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
         self.change(&switchover.name, &switchover.uid, |object| {
             let mut status = object.status.clone().unwrap_or_default();
             for run in runs.iter().map(status_of) {
@@ -410,3 +413,10 @@ impl Switchovers {
         call("write the MysqlSwitchover status", put).await.map(drop)
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    finished_switchovers as over, refusals_awaiting_hooks as untold,
+    switches_over_on_deletion as wished_before_deletion,
+};

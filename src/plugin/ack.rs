@@ -6,7 +6,7 @@ use kube::{
 };
 
 use super::{
-    Access, Ended, Fault, Output, Session, Wait,
+    Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, print_progress},
     named::{self, Named},
     output,
@@ -14,13 +14,13 @@ use super::{
 };
 use crate::{
     api::MysqlFailover,
-    k8s::{changes, records::history::unnoted},
+    k8s::{changes, records::history::is_unacknowledged},
     words::record,
 };
 
 /// Arguments of `ack`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct AckArgs {
     /// Name of a `MysqlFailover`, or of a cluster to acknowledge all its failovers.
     pub target: String,
     /// Comment to record with the acknowledgment.
@@ -34,15 +34,15 @@ pub struct Ask {
 /// Sets the `acknowledged-by` and `acknowledged-comment` annotations on the selected records.
 ///
 /// # Errors
-/// [`Fault`] if the target is missing or ambiguous, or an API request or the output fails.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the target is missing or ambiguous, or an API request or the output fails.
+pub async fn run(session: &mut Session, args: &AckArgs) -> Result<CommandOutcome, PluginError> {
     let records = match named::find(&session.access, &args.target).await? {
         Named::Record(record) => vec![*record],
         Named::Cluster(name) => unacknowledged(session.access.records(&name).await?),
     };
     let Some(first) = records.first() else {
         session.note(&format!("{} has no unacknowledged failovers", args.target))?;
-        return Ok(Ended::Done);
+        return Ok(CommandOutcome::Done);
     };
     let pods = session.access.pod_names_of(&first.spec.cluster_name).await;
     let (user, to_stderr) = (session.user().await, !args.output.is_text());
@@ -56,7 +56,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         let cause = pods.for_record(&found).in_text(record::cause(&found));
         print_progress(session, to_stderr, &format!("{name} acknowledged: {cause}"))?;
     }
-    let mut ended = Ended::Done;
+    let mut ended = CommandOutcome::Done;
     if args.wait.wait {
         let (access, names) =
             (session.access.clone(), acknowledged.iter().map(ResourceExt::name_any).collect::<Vec<_>>());
@@ -75,18 +75,25 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
 
 /// Returns the records that have started and are not acknowledged, oldest first.
 fn unacknowledged(mut records: Vec<MysqlFailover>) -> Vec<MysqlFailover> {
-    records.retain(unnoted);
+    records.retain(is_unacknowledged);
     records.sort_by_key(MysqlFailover::began);
     records
 }
 
 /// Checks whether the operator has set `status.acknowledged` on all of the named records.
-async fn poll(access: &Access, names: &[String]) -> Result<Progress, Fault> {
+async fn poll(access: &Access, names: &[String]) -> Result<Progress, PluginError> {
     for name in names {
         let record: MysqlFailover = access.get(name).await?;
         if !record.status.is_some_and(|status| status.acknowledged) {
             return Ok(Progress::default());
         }
     }
-    Ok(Progress { lines: vec!["the operator has observed the acknowledgment".to_owned()], ended: Some(Ended::Done) })
+    Ok(Progress {
+        lines: vec!["the operator has observed the acknowledgment".to_owned()],
+        ended: Some(CommandOutcome::Done),
+    })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::AckArgs as Ask;

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{Ended, Fault, Output, Session, output, table::indented};
+use super::{CommandOutcome, Output, PluginError, Session, output, table::indented};
 use crate::{
     api::{
         MysqlCluster,
@@ -28,8 +28,8 @@ const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a 
 /// Checks the cluster `name`, or all clusters in the namespace. The outcome is `Failed` if any cluster has a problem.
 ///
 /// # Errors
-/// [`Fault`] if the clusters cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<Ended, Fault> {
+/// [`PluginError`] if the clusters cannot be read or the output cannot be written.
+pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<CommandOutcome, PluginError> {
     let clusters = match name {
         Some(name) => vec![session.access.reader(output).get(name).await?],
         None => session.access.reader(output).all().await?,
@@ -45,7 +45,7 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
         }
     };
     session.print(&text)?;
-    Ok(if found.iter().all(|(_, passed)| *passed) { Ended::Done } else { Ended::Failed })
+    Ok(if found.iter().all(|(_, passed)| *passed) { CommandOutcome::Done } else { CommandOutcome::Failed })
 }
 
 /// Returns the text report for one cluster, and `true` if the cluster has no problems.
@@ -223,7 +223,7 @@ mod tests {
     async fn json_output_includes_the_remedies() {
         let server = with(&degraded());
         let (mut session, screen) = session(&server);
-        assert_eq!(run(&mut session, None, Output::Json).await.unwrap(), Ended::Failed);
+        assert_eq!(run(&mut session, None, Output::Json).await.unwrap(), CommandOutcome::Failed);
         let report: Value = serde_json::from_str(&screen.text()).unwrap();
         let analyses = report[0]["analyses"].as_array().unwrap();
         let codes: Vec<_> = analyses.iter().map(|one| (&one["code"], one["seen"].as_array().unwrap().len())).collect();

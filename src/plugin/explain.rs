@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Ended, Fault, Output, Session, output,
+    CommandOutcome, Output, PluginError, Session, output,
     status::{headline, problem_list},
     table::indented,
 };
@@ -20,8 +20,8 @@ const RECENT: SignedDuration = SignedDuration::from_hours(24);
 /// Prints the explanation for the cluster `name`.
 ///
 /// # Errors
-/// [`Fault`] if the cluster or its records cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<Ended, Fault> {
+/// [`PluginError`] if the cluster or its records cannot be read or the output cannot be written.
+pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<CommandOutcome, PluginError> {
     let cluster = session.access.reader(output).cluster(name).await?;
     let records = session.access.reader(output).records(name).await?;
     let text = match output {
@@ -32,15 +32,15 @@ pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<En
         }
     };
     session.print(&text)?;
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Returns the explanation in the form used for `-o json` and `-o yaml`.
-fn as_json(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, Fault> {
+fn as_json(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, PluginError> {
     Ok(json!({
         "cluster": found.name_any(),
         "failoverReady": cluster::condition(found, "FailoverReady"),
-        "holds": cluster::holds(found, records, now),
+        "holds": cluster::restriction_lines(found, records, now),
         "analyses": found.status.as_ref().map(|status| status.analyses.as_slice()).unwrap_or_default(),
         "last": newest(records, now).map(output::value).transpose()?,
     }))
@@ -65,7 +65,8 @@ fn verdict(found: &MysqlCluster) -> String {
 
 /// Formats the settings and cooldowns that block automatic failover, with the commands that clear them.
 fn holds(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> String {
-    let lines: String = cluster::holds(found, records, now).iter().map(|line| format!("{line}\n")).collect();
+    let lines: String =
+        cluster::restriction_lines(found, records, now).iter().map(|line| format!("{line}\n")).collect();
     if lines.is_empty() {
         return lines;
     }
@@ -93,7 +94,7 @@ fn record_details(record: &MysqlFailover, now: Timestamp) -> String {
     if !evidence.is_empty() {
         text += &format!("  evidence (time since the first sign of failure):\n{}", indented(&evidence));
     }
-    let candidates = status.candidates.iter().map(|candidate| format!("{}\n", record::judged(candidate)));
+    let candidates = status.candidates.iter().map(|candidate| format!("{}\n", record::candidate_result(candidate)));
     let candidates: String = candidates.collect();
     if !candidates.is_empty() {
         text += &format!("  candidates at that time:\n{}", indented(&indented(&candidates)));

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use kube::{ResourceExt, api::PostParams};
 
 use super::{
-    Access, Ended, Fault, Output, Session, Wait,
+    Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
     named,
     session::{MANAGER, api_call},
@@ -22,7 +22,7 @@ use crate::{
 
 /// Arguments of `failover`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct FailoverArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Reason to record for the failover.
@@ -44,9 +44,9 @@ pub struct Ask {
 /// Asks for confirmation, creates the `MysqlFailover` and prints its progress.
 ///
 /// # Errors
-/// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
+/// [`PluginError`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
 /// exist anyway.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
     let candidate = args.candidate.as_ref().map(|wanted| named::server(&cluster, &pods, wanted)).transpose()?;
@@ -56,9 +56,13 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
             Some(true) => {}
             Some(false) => {
                 session.note("canceled; no failover was requested")?;
-                return Ok(Ended::Refused);
+                return Ok(CommandOutcome::Refused);
             }
-            None => return Err(Fault::Usage("cannot ask for confirmation without a terminal; pass --yes".to_owned())),
+            None => {
+                return Err(PluginError::Usage(
+                    "cannot ask for confirmation without a terminal; pass --yes".to_owned(),
+                ));
+            }
         }
     }
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
@@ -93,7 +97,7 @@ fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, go
     format!("{warning}\nForce a failover of {name} from {} to {}?", pods.label(primary), pods.label(to))
 }
 
-fn object(args: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
+fn object(args: &FailoverArgs, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
     let reason = Some(record::reason(&args.reason, user));
     let spec = MysqlFailoverSpec {
         cluster_name: args.cluster.clone(),
@@ -109,7 +113,7 @@ fn object(args: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user
     object
 }
 
-async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, Fault> {
+async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, PluginError> {
     Ok(progress(&access.get(name).await?, now()).named(pods))
 }
 
@@ -122,14 +126,18 @@ fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
     let step = |step: &StepStatus| format!("  {:>8}   {}", times::took(step.started_ms), record::step(step));
     let mut lines: Vec<_> = status.steps.iter().map(step).collect();
     let ended = match phase {
-        FailoverPhase::Succeeded => Some(Ended::Done),
-        FailoverPhase::Failed => Some(Ended::Failed),
-        FailoverPhase::Refused => Some(Ended::Refused),
+        FailoverPhase::Succeeded => Some(CommandOutcome::Done),
+        FailoverPhase::Failed => Some(CommandOutcome::Failed),
+        FailoverPhase::Refused => Some(CommandOutcome::Refused),
         _ => None,
     };
     lines.push(record::result(record));
     Progress { lines, ended }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::FailoverArgs as Ask;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Ended, Fault, Output, Session, Wait, output, session::Kind};
+use super::{CommandOutcome, Output, PluginError, Session, Wait, output, session::Kind};
 use crate::words::pods::PodNames;
 
 /// Polling interval.
@@ -23,7 +23,7 @@ pub(super) struct Progress {
     /// All progress lines so far.
     pub lines: Vec<String>,
     /// The outcome, or `None` while the request is in progress.
-    pub ended: Option<Ended>,
+    pub ended: Option<CommandOutcome>,
 }
 
 impl Progress {
@@ -49,10 +49,10 @@ pub(super) struct FollowOptions<'a> {
 pub(super) fn tolerate_transient<T>(
     session: &mut Session,
     warned: &mut bool,
-    found: Result<T, Fault>,
-) -> Result<Option<T>, Fault> {
+    found: Result<T, PluginError>,
+) -> Result<Option<T>, PluginError> {
     match found {
-        Err(Fault::Call(error)) if !error.is_refusal() => {
+        Err(PluginError::Call(error)) if !error.is_refusal() => {
             if !*warned {
                 session.note(&format!("{error}; retrying"))?;
             }
@@ -71,9 +71,9 @@ pub(super) async fn follow<F>(
     session: &mut Session,
     options: FollowOptions<'_>,
     poll: impl Fn() -> F,
-) -> Result<Ended, Fault>
+) -> Result<CommandOutcome, PluginError>
 where
-    F: Future<Output = Result<Progress, Fault>>,
+    F: Future<Output = Result<Progress, PluginError>>,
 {
     let (mut printed, mut warned) = (BTreeSet::new(), false);
     let mut interrupted = (session.terminal.interrupted)();
@@ -99,11 +99,11 @@ where
         tokio::select! {
             () = &mut interrupted => {
                 session.note(&format!("stopped waiting; {}", options.detach_hint))?;
-                return Ok(Ended::Interrupted);
+                return Ok(CommandOutcome::Interrupted);
             }
             () = late => {
                 session.note(&format!("timed out waiting; {}", options.detach_hint))?;
-                return Ok(Ended::TimedOut);
+                return Ok(CommandOutcome::TimedOut);
             }
             () = sleep(POLL_INTERVAL) => {}
         }
@@ -118,16 +118,16 @@ pub(super) async fn follow_created<K, F>(
     (wait, output): (Wait, Output),
     detach_hint: &str,
     poll: impl Fn() -> F,
-) -> Result<Ended, Fault>
+) -> Result<CommandOutcome, PluginError>
 where
     K: Kind,
-    F: Future<Output = Result<Progress, Fault>>,
+    F: Future<Output = Result<Progress, PluginError>>,
 {
     let to_stderr = !output.is_text();
     print_progress(session, to_stderr, &format!("{} created", output::name(created)))?;
     let ended = match wait.wait {
         true => follow(session, FollowOptions { wait, to_stderr, detach_hint }, poll).await?,
-        false => Ended::Done,
+        false => CommandOutcome::Done,
     };
     if to_stderr {
         let newest: K = session.access.reader(output).get(&created.name_any()).await?;

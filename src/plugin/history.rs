@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    Ended, Fault, Output, Session,
+    CommandOutcome, Output, PluginError, Session,
     named::{self, Named},
     output,
     table::{indented, table},
@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::{MysqlFailover, MysqlSwitchover},
     words::{
-        history::{self, Entry, Kind, Moment},
+        history::{self, Entry, Kind, TimelineEntry},
         pods::PodNames,
         record, times,
     },
@@ -21,8 +21,8 @@ use crate::{
 /// Prints the history of the cluster `target`, or the timeline of the `MysqlFailover` of that name.
 ///
 /// # Errors
-/// [`Fault`] if the target is missing or ambiguous, or an API request or the output fails.
-pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<Ended, Fault> {
+/// [`PluginError`] if the target is missing or ambiguous, or an API request or the output fails.
+pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<CommandOutcome, PluginError> {
     let now = session.now();
     let text = match named::find(&session.access, target).await? {
         Named::Record(found) if !output.is_text() => {
@@ -48,7 +48,7 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
         }
     };
     session.print(&text)?;
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Formats a table with one row per failover or switchover, newest first.
@@ -86,13 +86,13 @@ fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
     if let Some(began) = found.began() {
         text += &format!("started {began:.0}, epoch {}\n", status.epoch.unwrap_or_default());
     }
-    let acknowledged = record::noted(found);
+    let acknowledged = record::acknowledged_by(found);
     if !acknowledged.is_empty() {
         text += &format!("acknowledged by {acknowledged}\n");
     }
-    let moments = history::moments(found);
+    let moments = history::timeline_entries(found);
     if !moments.is_empty() {
-        let row = |moment: Moment| {
+        let row = |moment: TimelineEntry| {
             let mark = if moment.kind == Kind::Reached { "= " } else { "" };
             vec![format!("{:>8}", times::took(moment.at_ms)), format!("{mark}{}", moment.what)]
         };

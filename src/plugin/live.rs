@@ -11,12 +11,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{
-    Access, Fault,
+    Access, PluginError,
     logs::{Operator, operators},
 };
 use crate::{
     api::MysqlCluster,
-    core::prognosis::Told,
+    core::prognosis::OperatorResponse,
     k8s::deadline::{CallError, within},
 };
 
@@ -32,7 +32,7 @@ pub(super) async fn text(
     operator: &Operator,
     cluster: &MysqlCluster,
     what: &str,
-) -> Result<String, Fault> {
+) -> Result<String, PluginError> {
     let path = format!("clusters/{}/{}/{what}", access.namespace, cluster.name_any());
     let mut last_error = None;
     let (mut pods, mut response) = (operators(access, operator).await?, None);
@@ -47,7 +47,7 @@ pub(super) async fn text(
     match (response, last_error) {
         (Some(text), _) => Ok(text),
         (None, Some(error)) => Err(error.into()),
-        (None, None) => Err(Fault::Silent(operator.selector.clone())),
+        (None, None) => Err(PluginError::Silent(operator.selector.clone())),
     }
 }
 
@@ -57,10 +57,10 @@ pub(super) async fn query<T: DeserializeOwned>(
     operator: &Operator,
     cluster: &MysqlCluster,
     what: &str,
-) -> Result<Told<T>, Fault> {
+) -> Result<OperatorResponse<T>, PluginError> {
     let text = text(access, operator, cluster, what).await?;
     serde_json::from_str(&text).map_err(|error| {
-        Fault::Format(format!("unexpected response from the operator, whose version may differ: {error}"))
+        PluginError::Format(format!("unexpected response from the operator, whose version may differ: {error}"))
     })
 }
 

@@ -15,7 +15,7 @@ use kube::{
 use tokio::time::sleep;
 
 use super::{
-    Access, Ended, Fault, Session,
+    Access, CommandOutcome, PluginError, Session,
     follow::tolerate_transient,
     log_line::{Line, LogFilter, lines, readable},
     named::{self, Named},
@@ -44,7 +44,7 @@ pub struct Operator {
 
 /// Arguments of `logs`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct LogsArgs {
     /// Name of a `MysqlCluster` or a `MysqlFailover`.
     pub target: String,
     /// Location of the operator's pods.
@@ -58,8 +58,8 @@ pub struct Ask {
 /// Prints the merged logs. With `follow`, keeps polling and retries after transient API errors.
 ///
 /// # Errors
-/// [`Fault`] if the target is missing or ambiguous, the pods cannot be listed, or the output cannot be written.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the target is missing or ambiguous, the pods cannot be listed, or the output cannot be written.
+pub async fn run(session: &mut Session, args: &LogsArgs) -> Result<CommandOutcome, PluginError> {
     let namespace = session.access.namespace.clone();
     let mut since = session.now() - args.since;
     let (name, record) = match named::find(&session.access, &args.target).await? {
@@ -95,7 +95,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         }
         last.extend(new.iter().map(|line| (line.pod.clone(), line.at)));
         if !args.follow {
-            return Ok(Ended::Done);
+            return Ok(CommandOutcome::Done);
         }
         since = last.values().copied().max().map_or(since, |newest| newest - SignedDuration::from_secs(5)).max(since);
         sleep(POLL_INTERVAL).await;
@@ -116,11 +116,11 @@ pub(super) async fn read(
     cluster: &str,
     filter: &LogFilter,
     since: Timestamp,
-) -> Result<Found, Fault> {
+) -> Result<Found, PluginError> {
     let mut found = Found::default();
     let operators = operators(access, operator).await?;
     if operators.is_empty() {
-        found.problems.push(Fault::Silent(operator.selector.clone()).to_string());
+        found.problems.push(PluginError::Silent(operator.selector.clone()).to_string());
     }
     for pod in &operators {
         let own = |line: &Line| filter.matches(&line.text);
@@ -181,6 +181,10 @@ async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line
         }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::LogsArgs as Ask;
 
 #[cfg(test)]
 pub(super) mod tests;

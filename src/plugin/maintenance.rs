@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{
-    Access, Ended, Fault, Output, Session, Wait, named,
+    Access, CommandOutcome, Output, PluginError, Session, Wait, named,
     spec::{Change, change},
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 
 /// Arguments of `maintenance`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct MaintenanceArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Server as a pod name or `host:port`, or a host for all servers on it.
@@ -33,15 +33,15 @@ pub struct Ask {
 /// `MysqlRegistration`, which the orchestrator-compatible API sets.
 ///
 /// # Errors
-/// [`Fault`] if the server is unknown, or an API request or the output fails.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the server is unknown, or an API request or the output fails.
+pub async fn run(session: &mut Session, args: &MaintenanceArgs) -> Result<CommandOutcome, PluginError> {
     let (now, user) = (session.now(), session.user().await);
     let pods = session.access.pod_names_of(&args.cluster).await;
     let (server, cluster) = (pods.resolve(&args.server), &args.cluster);
     let entry = args.rest.as_ref().map(|(length, reason)| {
         let length = SignedDuration::from_millis(i64::try_from(length.as_ms()).unwrap_or(i64::MAX));
         let until = now.checked_add(length).unwrap_or(Timestamp::MAX);
-        changes::rest(server, until, reason.clone(), user.clone())
+        changes::maintenance_entry(server, until, reason.clone(), user.clone())
     });
     if entry.is_none() {
         end_registered(&session.access, cluster, &pods, server, &user).await?;
@@ -68,7 +68,13 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
 
 /// Removes the server's downtime and maintenance from the `MysqlRegistration`. Either would keep the server under
 /// maintenance.
-async fn end_registered(access: &Access, cluster: &str, pods: &PodNames, server: &str, who: &str) -> Result<(), Fault> {
+async fn end_registered(
+    access: &Access,
+    cluster: &str,
+    pods: &PodNames,
+    server: &str,
+    who: &str,
+) -> Result<(), PluginError> {
     let object: MysqlCluster = access.get(cluster).await?;
     let servers = named::servers(&object, pods, server)?;
     // For a user who may not read the registration, this returns an empty one, so the command still updates
@@ -83,5 +89,9 @@ async fn end_registered(access: &Access, cluster: &str, pods: &PodNames, server:
     };
     let key = ClusterKey { namespace: access.namespace.clone(), name: cluster.to_owned() };
     let uid = object.metadata.uid.unwrap_or_default();
-    registrations::register(&access.client, &key, &uid, who, &end).await.map(drop).map_err(Fault::Registration)
+    registrations::register(&access.client, &key, &uid, who, &end).await.map(drop).map_err(PluginError::Registration)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::MaintenanceArgs as Ask;

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 
-use super::{Access, Fault};
+use super::{Access, PluginError};
 use crate::{
     api::{MysqlCluster, MysqlFailover},
     words::pods::PodNames,
@@ -18,7 +18,7 @@ pub(super) enum Named {
 }
 
 /// Finds the cluster or record named `text`. If both exist, the prefix `myc/` or `myf/` is required.
-pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
+pub(super) async fn find(access: &Access, text: &str) -> Result<Named, PluginError> {
     if let Some(name) = text.strip_prefix("myc/") {
         return access.get::<MysqlCluster>(name).await.map(|_| Named::Cluster(name.to_owned()));
     }
@@ -29,10 +29,10 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
     match (cluster, record) {
         (Some(_), None) => Ok(Named::Cluster(text.to_owned())),
         (None, Some(record)) => Ok(Named::Record(Box::new(record))),
-        (Some(_), Some(_)) => Err(Fault::Usage(format!(
+        (Some(_), Some(_)) => Err(PluginError::Usage(format!(
             "a MysqlCluster and a MysqlFailover are both named {text}; use myc/{text} or myf/{text}"
         ))),
-        (None, None) => Err(Fault::Missing {
+        (None, None) => Err(PluginError::Missing {
             kind: "MysqlCluster or MysqlFailover".to_owned(),
             name: text.to_owned(),
             namespace: access.namespace.clone(),
@@ -42,7 +42,7 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
 
 /// Returns the addresses in `status.servers` that match `text`, which is a pod name, `host:port` or a host. If the
 /// status lists no servers yet, `text` is not checked.
-pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<Vec<String>, Fault> {
+pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<Vec<String>, PluginError> {
     let wanted = pods.resolve(text);
     let known = cluster.status.as_ref().map_or(&[][..], |status| &status.servers);
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
@@ -55,7 +55,7 @@ pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Re
     }
     if found.is_empty() {
         let all: Vec<_> = known.iter().map(|server| pods.label(&server.address)).collect();
-        return Err(Fault::Usage(format!(
+        return Err(PluginError::Usage(format!(
             "{text} is not a server of {}; use one of {}",
             cluster.name_any(),
             all.join(", ")
@@ -65,9 +65,11 @@ pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Re
 }
 
 /// Resolves `text` to exactly one server. Fails if it matches none or several.
-pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<String, Fault> {
+pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<String, PluginError> {
     match servers(cluster, pods, text)?.as_slice() {
         [one] => Ok(one.clone()),
-        several => Err(Fault::Usage(format!("{text} matches several servers; use one of {}", several.join(", ")))),
+        several => {
+            Err(PluginError::Usage(format!("{text} matches several servers; use one of {}", several.join(", "))))
+        }
     }
 }

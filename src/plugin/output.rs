@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{Fault, session::Kind};
+use super::{PluginError, session::Kind};
 use crate::core::printable;
 
 /// Output format.
@@ -35,10 +35,10 @@ pub(super) fn name<K: Kind>(object: &K) -> String {
 }
 
 /// Converts an object to JSON without `metadata.managedFields`.
-pub(super) fn value<K: Kind>(object: &K) -> Result<Value, Fault> {
+pub(super) fn value<K: Kind>(object: &K) -> Result<Value, PluginError> {
     let mut object = object.clone();
     object.meta_mut().managed_fields = None;
-    let mut value = serde_json::to_value(object).map_err(|error| Fault::Format(error.to_string()))?;
+    let mut value = serde_json::to_value(object).map_err(|error| PluginError::Format(error.to_string()))?;
     if let Some(fields) = value.as_object_mut() {
         // The items of a list response lack `apiVersion` and `kind`.
         fields.insert("apiVersion".to_owned(), json!(K::api_version(&())));
@@ -48,12 +48,12 @@ pub(super) fn value<K: Kind>(object: &K) -> Result<Value, Fault> {
 }
 
 /// Serializes a value as YAML.
-pub(super) fn yaml(value: &Value) -> Result<String, Fault> {
-    serde_saphyr::to_string(value).map_err(|error| Fault::Format(error.to_string()))
+pub(super) fn yaml(value: &Value) -> Result<String, PluginError> {
+    serde_saphyr::to_string(value).map_err(|error| PluginError::Format(error.to_string()))
 }
 
 /// Serializes a value as JSON or YAML, with terminal control characters escaped.
-pub(super) fn text(value: &Value, output: Output) -> Result<String, Fault> {
+pub(super) fn text(value: &Value, output: Output) -> Result<String, PluginError> {
     // The YAML writer does not escape tabs and bidirectional controls. In that case fall back to JSON, which can escape
     // them and is valid YAML.
     match (output == Output::Yaml).then(|| yaml(value)).transpose()? {
@@ -63,7 +63,7 @@ pub(super) fn text(value: &Value, output: Output) -> Result<String, Fault> {
 }
 
 /// Formats one object. Returns `None` for the text formats, which the caller renders.
-pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<String>, Fault> {
+pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<String>, PluginError> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(name(object))),
@@ -73,7 +73,7 @@ pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<Strin
 
 /// Formats several objects as a `List`, or as one name per line. Returns `None` for the text formats, which the caller
 /// renders.
-pub(super) fn objects<K: Kind>(objects: &[K], output: Output) -> Result<Option<String>, Fault> {
+pub(super) fn objects<K: Kind>(objects: &[K], output: Output) -> Result<Option<String>, PluginError> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(objects.iter().map(name).collect::<Vec<_>>().join("\n"))),

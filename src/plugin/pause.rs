@@ -3,18 +3,18 @@
 use serde_json::json;
 
 use super::{
-    Ended, Fault, Output, Session, Wait,
+    CommandOutcome, Output, PluginError, Session, Wait,
     spec::{Change, change},
     table::indented,
 };
 use crate::{
     k8s::changes,
-    words::{cluster::holds, command},
+    words::{cluster::restriction_lines, command},
 };
 
 /// Arguments of `pause` and `resume`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct PauseArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// `true` to pause, `false` to resume.
@@ -30,8 +30,8 @@ pub struct Ask {
 /// Sets `spec.paused`, and records the user, time and reason in the pause annotation.
 ///
 /// # Errors
-/// [`Fault`] if the cluster does not exist, or an API request or the output fails.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the cluster does not exist, or an API request or the output fails.
+pub async fn run(session: &mut Session, args: &PauseArgs) -> Result<CommandOutcome, PluginError> {
     let (cluster, now) = (&args.cluster, session.now());
     let pause = changes::pause(args.paused, &session.user().await, now, args.reason.as_deref());
     let resume = command(&session.access.namespace, &format!("resume {cluster}"));
@@ -47,12 +47,12 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
 }
 
 /// Builds the message for `resume`, including any other setting or cooldown that still blocks automatic failover.
-async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
+async fn resumed(session: &Session, name: &str) -> Result<String, PluginError> {
     let mut cluster = session.access.reader(Output::Text).cluster(name).await?;
     cluster.spec.paused = false;
     // A user who may not read the records still gets the other reasons.
     let records = session.access.records(name).await.unwrap_or_default();
-    let left = holds(&cluster, &records, session.now());
+    let left = restriction_lines(&cluster, &records, session.now());
     let pods = session.access.pod_names(&cluster).await;
     Ok(match left.is_empty() {
         true => format!("{name} is resumed: automatic actions are enabled"),
@@ -64,3 +64,7 @@ async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
         }
     })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PauseArgs as Ask;

@@ -8,7 +8,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
-    Fault, Output,
+    Output, PluginError,
     session::{Access, Kind, api_call},
 };
 use crate::{
@@ -40,19 +40,19 @@ impl Access {
         Reader { access: self, exact: true }
     }
 
-    pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, Fault> {
+    pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, PluginError> {
         self.reader(Output::Text).find(name).await
     }
 
-    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, Fault> {
+    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, PluginError> {
         self.reader(Output::Text).get(name).await
     }
 
-    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, Fault> {
+    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, PluginError> {
         self.reader(Output::Text).all().await
     }
 
-    pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
+    pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
         self.reader(Output::Text).records(cluster).await
     }
 
@@ -84,12 +84,12 @@ impl Access {
 }
 
 impl Reader<'_> {
-    pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, Fault> {
+    pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, PluginError> {
         self.prepare(api_call("read the resource", self.access.api::<K>().get_opt(name)).await?)
     }
 
-    pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, Fault> {
-        let missing = || Fault::Missing {
+    pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, PluginError> {
+        let missing = || PluginError::Missing {
             kind: K::kind(&()).into_owned(),
             name: name.to_owned(),
             namespace: self.access.namespace.clone(),
@@ -97,20 +97,20 @@ impl Reader<'_> {
         self.find(name).await?.ok_or_else(missing)
     }
 
-    pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, Fault> {
+    pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, PluginError> {
         let params = ListParams::default();
         self.prepare(api_call("list the resources", self.access.api::<K>().list(&params)).await?.items)
     }
 
     /// Lists the clusters of all namespaces.
-    pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, Fault> {
+    pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, PluginError> {
         let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
         self.prepare(api_call("list the MysqlClusters", api.list(&params)).await?.items)
     }
 
     /// Reads a cluster, and adds the downtimes and maintenance windows of its `MysqlRegistration` to
     /// `spec.maintenance`.
-    pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, Fault> {
+    pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, PluginError> {
         let mut cluster: MysqlCluster = self.get(name).await?;
         // A user who may not read registrations still gets the cluster.
         let registrations: Vec<MysqlRegistration> = self.all().await.unwrap_or_default();
@@ -120,18 +120,18 @@ impl Reader<'_> {
     }
 
     /// Lists the failover records of a cluster.
-    pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
+    pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
         let mut all: Vec<MysqlFailover> = self.all().await?;
         all.retain(|record| record.spec.cluster_name == cluster);
         Ok(all)
     }
 
     /// Escapes the strings in `read`, unless this reader is exact.
-    pub(super) fn prepare<T: Serialize + DeserializeOwned>(self, read: T) -> Result<T, Fault> {
+    pub(super) fn prepare<T: Serialize + DeserializeOwned>(self, read: T) -> Result<T, PluginError> {
         if self.exact {
             return Ok(read);
         }
-        let fault = |error: serde_json::Error| Fault::Format(error.to_string());
+        let fault = |error: serde_json::Error| PluginError::Format(error.to_string());
         let value = serde_json::to_value(&read).map_err(fault)?;
         let safe = escaped(&value);
         if safe == value { Ok(read) } else { serde_json::from_value(safe).map_err(fault) }

@@ -14,7 +14,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::{
-    Ended, Fault, Session,
+    CommandOutcome, PluginError, Session,
     anonymous::Anonymizer,
     live,
     log_line::{Line, LogFilter, readable},
@@ -32,7 +32,7 @@ use crate::{
 
 /// Arguments of `report`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct ReportArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Location of the operator's pods.
@@ -58,8 +58,8 @@ struct File {
 /// Collects, redacts and writes the bundle.
 ///
 /// # Errors
-/// [`Fault`] if the cluster's resources cannot be read, or the output path exists or cannot be written.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the cluster's resources cannot be read, or the output path exists or cannot be written.
+pub async fn run(session: &mut Session, args: &ReportArgs) -> Result<CommandOutcome, PluginError> {
     let now = session.now();
     let (mut resources, texts) = gather(session, args).await?;
     let mut files = finish(&mut resources, texts, args)?;
@@ -72,20 +72,20 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         write_directory(&to, &files)?;
     }
     session.print(&format!("{} created:\n{}", to.display(), files.first().map_or("", |contents| &contents.text)))?;
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Path of a resource in the bundle, and the resource as JSON.
 type Found = (String, Value);
 
-fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), Fault> {
+fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), PluginError> {
     for object in objects {
         found.push((format!("{folder}/{}.yaml", object.name_any()), output::value(object)?));
     }
     Ok(())
 }
 
-async fn gather(session: &Session, args: &Ask) -> Result<(Vec<Found>, Vec<File>), Fault> {
+async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec<File>), PluginError> {
     let (access, reader, name) = (&session.access, session.access.exact(), &args.cluster);
     let cluster: MysqlCluster = reader.get(name).await?;
     let records = reader.records(name).await?;
@@ -104,7 +104,7 @@ async fn gather(session: &Session, args: &Ask) -> Result<(Vec<Found>, Vec<File>)
     add(&mut resources, "operations", &operations)?;
     add(&mut resources, "registrations", &registrations)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
-    let missing = |error: Fault| format!("not collected: {}\n", flattened(&error.to_string()));
+    let missing = |error: PluginError| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;
     let about = LogFilter { cluster: format!("{}/{name}", access.namespace), record: None };
     let texts = vec![
@@ -140,7 +140,7 @@ fn flattened(text: &str) -> String {
 
 /// Lists the versions of the plugin, Kubernetes and the operator. A failed lookup is listed with its error, which also
 /// helps with diagnosis.
-async fn versions(session: &Session, args: &Ask) -> String {
+async fn versions(session: &Session, args: &ReportArgs) -> String {
     let mut text = format!("kubectl-baton {}\n", env!("CARGO_PKG_VERSION"));
     text += &match api_call("read the version", session.access.client.apiserver_version()).await {
         Ok(version) => format!("kubernetes {}\n", version.git_version),
@@ -178,8 +178,8 @@ fn events(mut events: Vec<Event>, names: &[String]) -> String {
 }
 
 /// Redacts secrets, anonymizes hosts if requested, and returns the text files and the resources as bundle files.
-fn finish(resources: &mut [Found], mut texts: Vec<File>, args: &Ask) -> Result<Vec<File>, Fault> {
-    let invalid = |error: regex::Error| Fault::Format(error.to_string());
+fn finish(resources: &mut [Found], mut texts: Vec<File>, args: &ReportArgs) -> Result<Vec<File>, PluginError> {
+    let invalid = |error: regex::Error| PluginError::Format(error.to_string());
     let redactor = Redactor::new().map_err(invalid)?;
     resources.iter_mut().for_each(|(_, value)| redact::resource(value));
     texts.iter_mut().for_each(|file| file.text = redactor.text(&file.text));
@@ -203,7 +203,7 @@ fn finish(resources: &mut [Found], mut texts: Vec<File>, args: &Ask) -> Result<V
 }
 
 /// Builds `CONTENTS.txt`, which lists the other files and explains what was redacted.
-fn contents(files: &[File], args: &Ask, now: Timestamp) -> File {
+fn contents(files: &[File], args: &ReportArgs, now: Timestamp) -> File {
     let entry = |file: &File| {
         let about = if file.about.is_empty() { String::new() } else { format!(": {}", file.about) };
         format!("  {}{about}\n", file.path)
@@ -224,7 +224,7 @@ fn contents(files: &[File], args: &Ask, now: Timestamp) -> File {
 }
 
 /// Writes the files to a new `.tar.gz` archive, under the directory `folder`. Fails if `to` exists.
-fn write_archive(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), Fault> {
+fn write_archive(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), PluginError> {
     let target = OpenOptions::new().write(true).create_new(true).open(to)?;
     let mut archive = tar::Builder::new(GzEncoder::new(target, Compression::default()));
     for file in files {
@@ -239,7 +239,7 @@ fn write_archive(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Res
 }
 
 /// Writes the files to a new directory. Fails if `to` exists.
-fn write_directory(to: &Path, files: &[File]) -> Result<(), Fault> {
+fn write_directory(to: &Path, files: &[File]) -> Result<(), PluginError> {
     fs::create_dir(to)?;
     for file in files {
         let path = to.join(&file.path);
@@ -248,6 +248,10 @@ fn write_directory(to: &Path, files: &[File]) -> Result<(), Fault> {
     }
     Ok(())
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ReportArgs as Ask;
 
 #[cfg(test)]
 mod tests;

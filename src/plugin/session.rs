@@ -14,7 +14,7 @@ use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectRe
 use kube::{Api, Client, Resource, api::PostParams};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::Fault;
+use super::PluginError;
 use crate::{
     core::printable,
     k8s::{
@@ -79,15 +79,15 @@ impl Access {
     /// Creates a client from the user's kubeconfig, or from the ServiceAccount when running in a pod.
     ///
     /// # Errors
-    /// [`Fault::Kubeconfig`] if the configuration cannot be loaded or used.
-    pub async fn new(target: Target) -> Result<Self, Fault> {
+    /// [`PluginError::Kubeconfig`] if the configuration cannot be loaded or used.
+    pub async fn new(target: Target) -> Result<Self, PluginError> {
         let config = match (target.kubeconfig.as_deref(), target.context.as_deref()) {
             (None, None) => load::infer().await,
             (path, context) => load::from_kubeconfig(path, context).await,
         };
-        let config = config.map_err(|error| Fault::Kubeconfig(error.to_string()))?;
+        let config = config.map_err(|error| PluginError::Kubeconfig(error.to_string()))?;
         let namespace = target.namespace.unwrap_or_else(|| config.default_namespace.clone());
-        let client = Client::try_from(config).map_err(|error| Fault::Kubeconfig(error.to_string()))?;
+        let client = Client::try_from(config).map_err(|error| PluginError::Kubeconfig(error.to_string()))?;
         Ok(Self { client, namespace })
     }
 

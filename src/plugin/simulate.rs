@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::{Ended, Fault, Output, Session, live, logs::Operator, named, output, table::indented};
+use super::{CommandOutcome, Output, PluginError, Session, live, logs::Operator, named, output, table::indented};
 use crate::{
     api::MysqlCluster,
     core::{
-        prognosis::{Called, Deed, Prognosis, Told},
+        prognosis::{FailurePrediction, OperatorResponse, PredictedAction, PredictedHook},
         reason::Reason,
         recovery::CandidateRecord,
         status::Role,
@@ -16,7 +16,7 @@ use crate::{
 
 /// Arguments of `simulate kill`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct SimulateArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Server whose failure to simulate, as a pod name, `host:port`, or a host that has only one server.
@@ -30,13 +30,13 @@ pub struct Ask {
 /// Prints the operator's prediction for the failure of a server. The server is not changed.
 ///
 /// # Errors
-/// [`Fault`] if the cluster or server is unknown, the operator cannot be queried, or the output cannot be written.
-pub async fn kill(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the cluster or server is unknown, the operator cannot be queried, or the output cannot be written.
+pub async fn kill(session: &mut Session, args: &SimulateArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
     let server = named::server(&cluster, &pods, &args.server)?;
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
-    let response: Told<Prognosis> =
+    let response: OperatorResponse<FailurePrediction> =
         live::query(&session.access, &args.operator, &cluster, &format!("kill/{uid}/{server}")).await?;
     let response = session.access.reader(args.output).prepare(response)?;
     let text = match args.output {
@@ -45,12 +45,12 @@ pub async fn kill(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         Output::Text | Output::Wide | Output::Name => render(&response.what, &pods),
     };
     session.print(&text)?;
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
-fn render(found: &Prognosis, pods: &PodNames) -> String {
+fn render(found: &FailurePrediction, pods: &PodNames) -> String {
     let analyses = found.analyses.iter().map(|it| format!("{} on {}: {}", it.code, it.server, it.message));
-    let blocked = found.does == Deed::Nothing;
+    let blocked = found.does == PredictedAction::Nothing;
     let candidate_line =
         |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
     let parts = [
@@ -67,22 +67,28 @@ fn render(found: &Prognosis, pods: &PodNames) -> String {
     format!("{}\n{}", verdict(found, pods), pods.in_text(details))
 }
 
-fn verdict(found: &Prognosis, pods: &PodNames) -> String {
-    let Prognosis { server, reason, .. } = found;
+fn verdict(found: &FailurePrediction, pods: &PodNames) -> String {
+    let FailurePrediction { server, reason, .. } = found;
     let would = match (found.does, found.role) {
-        (Deed::FailsOver, _) => "Baton would fail over".to_owned(),
-        (Deed::MovesReplicas, _) => "Baton would repoint its replicas".to_owned(),
-        (Deed::Nothing, Role::Primary) => format!("Baton would not promote a replica automatically ({reason})"),
-        (Deed::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would not need to act".to_owned(),
-        (Deed::Nothing, _) => format!("Baton would not repoint its replicas ({reason})"),
+        (PredictedAction::FailsOver, _) => "Baton would fail over".to_owned(),
+        (PredictedAction::MovesReplicas, _) => "Baton would repoint its replicas".to_owned(),
+        (PredictedAction::Nothing, Role::Primary) => {
+            format!("Baton would not promote a replica automatically ({reason})")
+        }
+        (PredictedAction::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would not need to act".to_owned(),
+        (PredictedAction::Nothing, _) => format!("Baton would not repoint its replicas ({reason})"),
     };
     format!("If {} died now (role {:?}), {would}:", pods.label(server), found.role)
 }
 
-fn hook_line(hook: &Called) -> String {
+fn hook_line(hook: &PredictedHook) -> String {
     let refuse = if hook.may_refuse { " (aborts the recovery if it fails)" } else { "" };
     format!("{:?}: {}{refuse}", hook.on, hook.hook)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SimulateArgs as Ask;
 
 #[cfg(test)]
 pub(super) mod tests;

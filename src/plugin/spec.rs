@@ -8,7 +8,7 @@ use kube::{
 use serde_json::Value;
 
 use super::{
-    Ended, Fault, Output, Session, Wait,
+    CommandOutcome, Output, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, print_progress},
     output,
     session::{MANAGER, api_call},
@@ -38,8 +38,8 @@ pub(super) struct Change<'a> {
 pub(super) async fn change(
     session: &mut Session,
     change: Change<'_>,
-    value: impl Fn(&MysqlCluster) -> Result<Value, Fault>,
-) -> Result<Ended, Fault> {
+    value: impl Fn(&MysqlCluster) -> Result<Value, PluginError>,
+) -> Result<CommandOutcome, PluginError> {
     let api = session.access.api::<MysqlCluster>();
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let mut attempt = 1;
@@ -58,7 +58,7 @@ pub(super) async fn change(
     if let Some(hint) = gitops::hint(&before, change.field) {
         session.note(&hint)?;
     }
-    let mut ended = Ended::Done;
+    let mut ended = CommandOutcome::Done;
     if change.wait.wait {
         let (access, generation) = (session.access.clone(), after.metadata.generation);
         let poll = || async { Ok(progress(&access.get(change.cluster).await?, generation)) };
@@ -80,7 +80,7 @@ fn progress(cluster: &MysqlCluster, generation: Option<i64>) -> Progress {
     let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
     let known = seen >= generation;
     let line = format!("the operator has observed the change to {}", cluster.name_any());
-    Progress { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(Ended::Done) }
+    Progress { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(CommandOutcome::Done) }
 }
 
 #[cfg(test)]

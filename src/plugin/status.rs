@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use super::{
-    Ended, Fault, Output, Session, output,
+    CommandOutcome, Output, PluginError, Session, output,
     table::{indented, table},
 };
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
         mysql_failover::LostRole,
     },
     words::{
-        cluster::{advice, condition, kept_out, problems, worst},
+        cluster::{advice, condition, problems, quarantine_reason, worst},
         pods::PodNames,
         record, times,
     },
@@ -23,7 +23,7 @@ use crate::{
 
 /// Arguments of `status`.
 #[derive(Debug, Clone, Default)]
-pub struct Ask {
+pub struct StatusArgs {
     /// Name of the cluster to show. `None` lists all clusters in the namespace.
     pub cluster: Option<String>,
     /// Whether to list the clusters of all namespaces.
@@ -35,8 +35,8 @@ pub struct Ask {
 /// Prints the list of clusters or the details of one.
 ///
 /// # Errors
-/// [`Fault`] if the resources cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the resources cannot be read or the output cannot be written.
+pub async fn run(session: &mut Session, args: &StatusArgs) -> Result<CommandOutcome, PluginError> {
     let reader = session.access.reader(args.output);
     let text = match &args.cluster {
         Some(name) => {
@@ -62,18 +62,18 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
                         ),
                     };
                     session.note(&note)?;
-                    return Ok(Ended::Done);
+                    return Ok(CommandOutcome::Done);
                 }
                 None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, args, session.now()),
             }
         }
     };
     session.print(&text)?;
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Formats a table with one row per cluster. `pods` has one entry per cluster.
-fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &Ask, now: Timestamp) -> String {
+fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Timestamp) -> String {
     let wide = args.output == Output::Wide;
     let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "PROBLEMS", "LAST-FAILOVER"];
     if args.everywhere {
@@ -198,7 +198,7 @@ fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
         let next_steps: String = one.instructions.iter().map(|line| format!("    {line}\n")).collect();
         let next_steps = if next_steps.is_empty() { next_steps } else { format!("  commands to run:\n{next_steps}") };
         let (export_line, rebuild) = (export_line.unwrap_or_default(), rebuild.unwrap_or_default());
-        format!("{}\n{export_line}{}{next_steps}", pods.in_text(kept_out(one)), pods.in_text(rebuild))
+        format!("{}\n{export_line}{}{next_steps}", pods.in_text(quarantine_reason(one)), pods.in_text(rebuild))
     };
     let entries: String = servers.iter().map(entry).collect();
     if entries.is_empty() { entries } else { format!("Quarantined servers:\n{}", indented(&entries)) }
@@ -208,7 +208,7 @@ fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
 fn last(records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let newest = |switchover: bool| {
         let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
-        let own = records.iter().filter(of_primary).filter(|record| record::hands_over(record) == switchover);
+        let own = records.iter().filter(of_primary).filter(|record| record::is_switchover(record) == switchover);
         own.max_by_key(|record| record.began())
     };
     let line = |what: &str, found: Option<&MysqlFailover>| {
@@ -217,6 +217,10 @@ fn last(records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     };
     line("Last failover", newest(false)) + &line("Last switchover", newest(true))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::StatusArgs as Ask;
 
 #[cfg(test)]
 mod tests;

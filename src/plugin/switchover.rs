@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, api::PostParams};
 
 use super::{
-    Access, Ended, Fault, Output, Session, Wait,
+    Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
     named,
     session::{MANAGER, api_call},
@@ -21,7 +21,7 @@ use crate::{
 
 /// Arguments of `switchover`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct SwitchoverArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Server to promote. With `None`, the replica that a failover would promote.
@@ -43,9 +43,9 @@ pub struct Ask {
 /// Creates the `MysqlSwitchover` and prints its progress.
 ///
 /// # Errors
-/// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
+/// [`PluginError`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
 /// exist anyway.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
     let to = args.to.as_ref().map(|to| named::server(&cluster, &pods, to)).transpose()?;
@@ -61,7 +61,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
 
-fn object(args: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
+fn object(args: &SwitchoverArgs, to: Option<String>, user: String) -> MysqlSwitchover {
     let spec = MysqlSwitchoverSpec {
         cluster_name: args.cluster.clone(),
         to,
@@ -78,7 +78,7 @@ fn object(args: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
     object
 }
 
-async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, Fault> {
+async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, PluginError> {
     let switchover: MysqlSwitchover = access.get(name).await?;
     let record = switchover.status.as_ref().and_then(|status| status.record.as_deref());
     let record = match record {
@@ -107,11 +107,11 @@ fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: T
     }
     let ended = match phase {
         SwitchoverPhase::Pending | SwitchoverPhase::Prepared | SwitchoverPhase::Running => None,
-        SwitchoverPhase::Succeeded => Some(Ended::Done),
-        SwitchoverPhase::Refused => Some(Ended::Refused),
-        SwitchoverPhase::RolledBack | SwitchoverPhase::Failed => Some(Ended::Failed),
+        SwitchoverPhase::Succeeded => Some(CommandOutcome::Done),
+        SwitchoverPhase::Refused => Some(CommandOutcome::Refused),
+        SwitchoverPhase::RolledBack | SwitchoverPhase::Failed => Some(CommandOutcome::Failed),
     };
-    lines.extend(ended.map(|_| record::handover(switchover)));
+    lines.extend(ended.map(|_| record::switchover_result(switchover)));
     Progress { lines, ended }
 }
 
@@ -125,6 +125,10 @@ fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     let created = switchover.creation_timestamp().map(|time| time.0).max(spec.not_before.as_ref().map(|time| time.0));
     pickup_warning(created, now)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SwitchoverArgs as Ask;
 
 #[cfg(test)]
 mod tests;

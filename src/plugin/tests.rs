@@ -293,7 +293,7 @@ fn with_pods() -> ApiServer {
 
 async fn status_text(server: &ApiServer, output: Output) -> String {
     let (mut session, screen) = session(server);
-    let args = status::Ask { cluster: Some("shop".to_owned()), everywhere: false, output };
+    let args = status::StatusArgs { cluster: Some("shop".to_owned()), everywhere: false, output };
     status::run(&mut session, &args).await.unwrap();
     screen.text()
 }
@@ -320,7 +320,7 @@ async fn servers_are_shown_by_address_if_pods_cannot_be_listed() {
 #[tokio::test]
 async fn pod_name_argument_is_stored_as_an_address() {
     let server = with_pods();
-    let args = maintenance::Ask {
+    let args = maintenance::MaintenanceArgs {
         cluster: "shop".to_owned(),
         server: "shop-2".to_owned(),
         rest: Some(("2h".parse().unwrap(), "new disk".to_owned())),

@@ -1,6 +1,8 @@
 //! `kubectl baton topology`: shows the replication tree, with live lag and transaction counts.
 
-use super::{Ended, Fault, Output, Session, live, logs::Operator, output, status::headline, table::table};
+use super::{
+    CommandOutcome, Output, PluginError, Session, live, logs::Operator, output, status::headline, table::table,
+};
 use crate::{
     api::MysqlCluster,
     core::live::{Live, Servers},
@@ -12,7 +14,7 @@ use crate::{
 
 /// Arguments of `topology`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct TopologyArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
     /// Location of the operator's pods.
@@ -25,12 +27,12 @@ pub struct Ask {
 /// queried.
 ///
 /// # Errors
-/// [`Fault`] if the cluster cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+/// [`PluginError`] if the cluster cannot be read or the output cannot be written.
+pub async fn run(session: &mut Session, args: &TopologyArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.reader(args.output).get(&args.cluster).await?;
     if let Some(text) = output::object(&cluster, args.output)? {
         session.print(&text)?;
-        return Ok(Ended::Done);
+        return Ok(CommandOutcome::Done);
     }
     let path = format!("live/{}", cluster.metadata.uid.as_deref().unwrap_or_default());
     let response = live::query::<Servers>(&session.access, &args.operator, &cluster, &path).await;
@@ -41,7 +43,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     if let Err(error) = response {
         session.note(&format!("lag and transaction counts are omitted: {error}"))?;
     }
-    Ok(Ended::Done)
+    Ok(CommandOutcome::Done)
 }
 
 fn draw(cluster: &MysqlCluster, pods: &PodNames, live: Option<&Servers>, wide: bool) -> String {
@@ -89,6 +91,10 @@ fn numbers(live: &Servers, address: &str) -> [String; 4] {
     let lag = lag_s.map(|lag_s| format!("{lag_s}s")).unwrap_or_default();
     [lag, count(missing), count(errant), semi_sync.map(|acks| acks.to_string()).unwrap_or_default()]
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::TopologyArgs as Ask;
 
 #[cfg(test)]
 mod tests;

@@ -39,7 +39,7 @@ pub enum ConsulError {
 
 /// Location of the Consul keys of one cluster.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct ConsulKeys {
     /// Base URL of Consul's HTTP API, such as `http://HOST:PORT`.
     pub url: String,
     /// Datacenter whose keys are changed. `None` means the datacenter of the agent at `url`.
@@ -64,13 +64,13 @@ struct Entry {
     modify_index: u64,
 }
 
-impl Place {
+impl ConsulKeys {
     /// Points all keys to `to` in one transaction, unless they were written for an epoch higher than `epoch`. Writes
     /// nothing if they are already correct. Returns whether it wrote them.
     ///
     /// # Errors
     /// [`ConsulError`]. If the response was lost, the keys may have been updated anyway.
-    pub async fn lead_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
+    pub async fn point_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
         let work = async {
             let wanted = self.wanted(to).await?;
             let mut tries = 0;
@@ -120,7 +120,7 @@ impl Place {
         })?;
         let ips: Vec<_> = found.map(|socket| socket.ip()).collect();
         let entry = |(part, value): (&str, String)| (format!("{}{part}", self.key), BASE64.encode(value.as_bytes()));
-        Ok(keys::told(to, &ips).map(entry).into())
+        Ok(keys::primary_entries(to, &ips).map(entry).into())
     }
 
     async fn read(&self, limit: Duration) -> Result<BTreeMap<String, Entry>, ConsulError> {
@@ -184,6 +184,10 @@ impl Place {
         self.failed(&format!("the server responded with HTTP {status}: {excerpt}"))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ConsulKeys as Place;
 
 #[cfg(test)]
 mod tests;

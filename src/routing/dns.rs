@@ -85,7 +85,7 @@ pub struct Key {
 
 /// DNS name, and the name server that accepts updates for it.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct DnsRoute {
     /// Name server as `host:port`. Requests use TCP.
     pub server: String,
     /// Zone that contains the name.
@@ -98,14 +98,14 @@ pub struct Place {
     pub key: Option<Key>,
 }
 
-impl Place {
+impl DnsRoute {
     /// Points the name to `host` only, which is an IP address or another name. The zone stores the epoch in a TXT
     /// record, and the name is left unchanged if that is higher than `epoch`. Changes nothing if the records are
     /// already correct. Returns whether the name's target changed.
     ///
     /// # Errors
     /// [`DnsError`]. If the response was lost, the name may have been updated anyway.
-    pub async fn lead_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
+    pub async fn point_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
         let work = async {
             let (name, zone) = (parse_name(&self.name)?, parse_name(&self.zone)?);
             if !zone.zone_of(&name) {
@@ -267,7 +267,7 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    async fn open(place: &'a Place, limit: Duration) -> Result<Self, DnsError> {
+    async fn open(place: &'a DnsRoute, limit: Duration) -> Result<Self, DnsError> {
         let server = &place.server;
         let unreachable = |error: &dyn ToString| DnsError::Unreachable(server.clone(), error.to_string());
         let mut found = lookup_host(server).await.map_err(|error| unreachable(&error))?;
@@ -318,3 +318,7 @@ impl<'a> Session<'a> {
         Ok(found == BTreeSet::from([(wanted.data.to_string(), wanted.ttl)]))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::DnsRoute as Place;

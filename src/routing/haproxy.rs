@@ -43,20 +43,20 @@ pub enum HaProxyError {
 
 /// Backend server of an HAProxy instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct BackendServer {
     /// Address of the stats socket, as `host:port`.
     pub address: String,
     /// Server as `backend/server`.
     pub server: String,
 }
 
-impl Place {
+impl BackendServer {
     /// Points the backend server to `to` and closes its existing sessions. Does nothing if the address is already
     /// correct. Returns whether the address changed.
     ///
     /// # Errors
     /// [`HaProxyError`]. If the response was lost, the address may have been changed anyway.
-    pub async fn lead_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
+    pub async fn point_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
         let host = IpAddr::from_str(to.host()).map_err(|_| HaProxyError::NotAnAddress(to.clone()))?;
         let wanted = Some((host, to.port()));
         // Stop polling before the timeout, so that the error for a rejected command can quote HAProxy's reply.
@@ -135,6 +135,10 @@ impl Place {
         work.await.map_err(|error| HaProxyError::Unreachable(self.address.clone(), error))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::BackendServer as Place;
 
 #[cfg(test)]
 mod tests;

@@ -43,7 +43,7 @@ pub enum ProxySqlError {
 
 /// Address and credentials of a ProxySQL admin interface.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct AdminInterface {
     /// Address as `host:port`.
     pub address: String,
     /// Admin user, one of those in `admin-admin_credentials`.
@@ -70,13 +70,13 @@ pub struct Group {
     pub members: Members,
 }
 
-impl Place {
+impl AdminInterface {
     /// Makes each hostgroup contain exactly its desired members. Writes nothing if all hostgroups are already correct.
     /// Returns whether anything was written.
     ///
     /// # Errors
     /// [`ProxySqlError`]. If the response was lost, the hostgroups may have been updated anyway.
-    pub async fn lead_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
+    pub async fn point_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
         let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
         let work = async {
             let mut conn = self.connect().await?;
@@ -222,6 +222,10 @@ impl Members {
         }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::AdminInterface as Place;
 
 #[cfg(test)]
 mod tests;

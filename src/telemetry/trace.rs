@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::metrics::phase_name;
 use crate::core::{
     id::ClusterKey,
-    recovery::{Loss, Outcome, Part, Phase, Recovery, Timings},
+    recovery::{FailedRole, Loss, Outcome, Phase, Recovery, Timings},
 };
 
 /// OTLP span kind `SPAN_KIND_INTERNAL`, for a span that is neither a client nor a server call.
@@ -24,7 +24,7 @@ const ERROR: u8 = 2;
 
 /// Finished recovery from which a trace is built.
 #[derive(Debug)]
-pub struct Ended {
+pub struct FinishedRecovery {
     /// Cluster of the recovery.
     pub cluster: ClusterKey,
     /// UID of the record.
@@ -46,7 +46,7 @@ struct Span {
     parent: Option<usize>,
 }
 
-impl Ended {
+impl FinishedRecovery {
     /// Builds the body of the OTLP export request. `resource` holds the attributes that identify the sender.
     #[must_use]
     pub fn request(&self, resource: &Value) -> Value {
@@ -89,10 +89,10 @@ impl Ended {
     fn root_span(&self, to_ms: u64, error: Option<String>) -> Span {
         let Self { cluster, recovery, .. } = self;
         let what = match recovery.part {
-            Part::IntermediatePrimary => "Relocation",
-            Part::Primary if recovery.cause.hands_over() => "Switchover",
-            Part::Primary if recovery.cause.reopens() => "Reopening",
-            Part::Primary => "Failover",
+            FailedRole::IntermediatePrimary => "Relocation",
+            FailedRole::Primary if recovery.cause.is_switchover() => "Switchover",
+            FailedRole::Primary if recovery.cause.reopens() => "Reopening",
+            FailedRole::Primary => "Failover",
         };
         let lost = recovery.lost.as_ref().map(|lost| match lost {
             Loss::None => "None",
@@ -181,6 +181,10 @@ fn attributes(object: &Value) -> Vec<Value> {
     entries.map(|(key, value)| json!({ "key": key, "value": typed(value) })).collect()
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::FinishedRecovery as Ended;
+
 #[cfg(test)]
 mod tests {
     use opentelemetry_proto::tonic::{
@@ -194,7 +198,7 @@ mod tests {
 
     const UID: &str = "0b7e0a6c-5f3d-4f0e-9d5c-2f1f7b8a9c01";
 
-    fn ended() -> Ended {
+    fn ended() -> FinishedRecovery {
         let mut recovery = record::recovery(5, "baton-0", &"db-1:3306".parse().unwrap());
         recovery.phase = Phase::Succeeded;
         recovery.new_primary = Some("db-2:3306".parse().unwrap());
@@ -218,7 +222,12 @@ mod tests {
             .map(|(step, server, started_ms, took_ms, error)| step_of(step, server, started_ms, took_ms, error))
             .into();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
-        Ended { cluster, uid: UID.to_owned(), began: "2026-12-20T10:00:00.123456Z".parse().unwrap(), recovery }
+        FinishedRecovery {
+            cluster,
+            uid: UID.to_owned(),
+            began: "2026-12-20T10:00:00.123456Z".parse().unwrap(),
+            recovery,
+        }
     }
 
     fn step_of(step: &str, server: &str, started_ms: u64, took_ms: u64, error: Option<&str>) -> StepRecord {
@@ -249,7 +258,7 @@ mod tests {
         format!("{}{name} {from}..{to}{about}{status}\n{below}", "  ".repeat(depth))
     }
 
-    fn read(ended: &Ended) -> (String, Vec<Span>) {
+    fn read(ended: &FinishedRecovery) -> (String, Vec<Span>) {
         let sent = ended.request(&json!({ "service.name": "baton" }));
         let read: ExportTraceServiceRequest = serde_json::from_value(sent).unwrap();
         let of = &read.resource_spans[0];

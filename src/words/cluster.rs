@@ -55,7 +55,7 @@ pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
 
 /// Describes a quarantined server's errant transactions, for example `3 errant transactions`.
 #[must_use]
-pub fn extra(one: &QuarantineStatus) -> String {
+pub fn errant_summary(one: &QuarantineStatus) -> String {
     match one.extra.as_ref().map(|extra| extra.count) {
         Some(1) => "1 errant transaction".to_owned(),
         Some(count) => format!("{count} errant transactions"),
@@ -65,12 +65,12 @@ pub fn extra(one: &QuarantineStatus) -> String {
 
 /// Explains why a server is quarantined, and whether its errant transactions may have been confirmed to clients.
 #[must_use]
-pub fn kept_out(one: &QuarantineStatus) -> String {
+pub fn quarantine_reason(one: &QuarantineStatus) -> String {
     let confirmed = match one.acknowledged {
         AcknowledgedStatus::Impossible => "no client saw these writes succeed",
         AcknowledgedStatus::Possible => "clients may have seen these writes succeed",
     };
-    format!("{} has {}; {confirmed}: {}", one.address, extra(one), one.reason)
+    format!("{} has {}; {confirmed}: {}", one.address, errant_summary(one), one.reason)
 }
 
 /// Returns the recommended action for the analysis `code`.
@@ -192,7 +192,7 @@ pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
 /// Returns the message of the `Paused` condition if the operator-wide pause is active. The message says who paused all
 /// clusters and how to resume them.
 #[must_use]
-pub fn switched_off(cluster: &MysqlCluster) -> Option<String> {
+pub fn global_pause(cluster: &MysqlCluster) -> Option<String> {
     condition(cluster, "Paused").filter(|found| Reason::AllPaused.is(&found.reason)).map(|found| found.message.clone())
 }
 
@@ -208,14 +208,14 @@ pub(crate) struct Restriction {
 /// Lists the pauses, `DetectOnly` settings, maintenance windows and cooldowns that limit automatic failover. Pauses and
 /// cooldowns come with the command that clears them.
 #[must_use]
-pub fn holds(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<String> {
+pub fn restriction_lines(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<String> {
     restrictions(cluster, records, now).into_iter().map(|restriction| restriction.text).collect()
 }
 
-/// Lists the same restrictions as [`holds`], each cooldown with its record.
+/// Lists the same restrictions as [`restriction_lines`], each cooldown with its record.
 pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<Restriction> {
     let (namespace, name, spec) = (cluster.namespace().unwrap_or_default(), cluster.name_any(), &cluster.spec);
-    let mut lines: Vec<_> = switched_off(cluster).into_iter().collect();
+    let mut lines: Vec<_> = global_pause(cluster).into_iter().collect();
     if spec.paused {
         lines.push(format!("the cluster is paused; resume it with {}", command(&namespace, &format!("resume {name}"))));
     }
@@ -249,3 +249,9 @@ fn maintenance_line(entry: &Maintenance, now: Timestamp) -> String {
         entry.reason
     )
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    errant_summary as extra, global_pause as switched_off, quarantine_reason as kept_out, restriction_lines as holds,
+};

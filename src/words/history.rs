@@ -95,7 +95,7 @@ fn of_record(found: &MysqlFailover) -> Entry {
         block_ms: record::block_ms(found),
         lost: record::lost(found),
         outcome: status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}")),
-        noted: record::noted(found),
+        noted: record::acknowledged_by(found),
         reason: cause.reason.clone().unwrap_or_default(),
         message: status.message.unwrap_or_default(),
     }
@@ -122,7 +122,7 @@ fn of_switchover(switchover: &MysqlSwitchover) -> Entry {
 
 /// An entry in the timeline of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Moment {
+pub struct TimelineEntry {
     /// Time in milliseconds since the first sign of the failure.
     pub at_ms: i64,
     /// Duration of a step in milliseconds. 0 for an observation or a milestone.
@@ -148,16 +148,16 @@ pub enum Kind {
 
 /// Returns a record's observations, milestones and steps in chronological order.
 #[must_use]
-pub fn moments(found: &MysqlFailover) -> Vec<Moment> {
+pub fn timeline_entries(found: &MysqlFailover) -> Vec<TimelineEntry> {
     let Some(status) = &found.status else { return Vec::new() };
-    let evidence = status.evidence.iter().map(|evidence| Moment {
+    let evidence = status.evidence.iter().map(|evidence| TimelineEntry {
         at_ms: evidence.at_ms,
         took_ms: 0,
         kind: Kind::Seen,
         what: format!("{}: {}", evidence.server, evidence.saw),
     });
     let milestones = status.timings.iter().flat_map(|timings| milestones(timings, found.spec.role));
-    let steps = status.steps.iter().map(|step| Moment {
+    let steps = status.steps.iter().map(|step| TimelineEntry {
         at_ms: step.started_ms,
         took_ms: step.took_ms,
         kind: if record::failed(step) { Kind::Failed } else { Kind::Done },
@@ -168,8 +168,8 @@ pub fn moments(found: &MysqlFailover) -> Vec<Moment> {
     all
 }
 
-fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
-    let completed = record::doing(FailoverPhase::Succeeded);
+fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<TimelineEntry> {
+    let completed = record::phase_description(FailoverPhase::Succeeded);
     // The recovery of an intermediate primary does not change the primary, so it lacks those milestones.
     let if_primary = |at_ms: Option<i64>| at_ms.filter(|_| role == LostRole::Primary);
     let milestones = [
@@ -182,7 +182,11 @@ fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
         (timings.completed, completed),
     ];
     let moment = |(at_ms, what): (Option<i64>, &str)| {
-        Some(Moment { at_ms: at_ms?, took_ms: 0, kind: Kind::Reached, what: what.to_owned() })
+        Some(TimelineEntry { at_ms: at_ms?, took_ms: 0, kind: Kind::Reached, what: what.to_owned() })
     };
     milestones.into_iter().filter_map(moment).collect()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{TimelineEntry as Moment, timeline_entries as moments};

@@ -55,7 +55,7 @@ fn kind(record: &MysqlFailover) -> RecoveryKind {
 
 /// Checks whether the record belongs to a switchover.
 #[must_use]
-pub fn hands_over(record: &MysqlFailover) -> bool {
+pub fn is_switchover(record: &MysqlFailover) -> bool {
     kind(record) == RecoveryKind::Switchover
 }
 
@@ -63,7 +63,7 @@ pub fn hands_over(record: &MysqlFailover) -> bool {
 /// sign of the failure.
 #[must_use]
 pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
-    if hands_over(record) {
+    if is_switchover(record) {
         let block_ms = recovery_of(record).ok().as_ref().and_then(write_block_ms)?;
         return i64::try_from(block_ms).ok();
     }
@@ -84,7 +84,7 @@ pub fn lost(record: &MysqlFailover) -> String {
 
 /// Returns the user who acknowledged the record and their comment, or an empty string if there is no such annotation.
 #[must_use]
-pub fn noted(record: &MysqlFailover) -> String {
+pub fn acknowledged_by(record: &MysqlFailover) -> String {
     let comment = record.annotations().get(ANNOTATION_ACKNOWLEDGED_COMMENT);
     let comment = comment.map(|comment| format!(": {comment}")).unwrap_or_default();
     record.acknowledger().map(|user| format!("{user}{comment}")).unwrap_or_default()
@@ -115,10 +115,10 @@ pub fn result(record: &MysqlFailover) -> String {
         FailoverPhase::Failed => format!("failed: {message}"),
         FailoverPhase::Pending | FailoverPhase::Fencing | FailoverPhase::Choosing | FailoverPhase::Promoting => {
             let waits = status.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
-            format!("in progress, {}{waits}", doing(phase))
+            format!("in progress, {}{waits}", phase_description(phase))
         }
         FailoverPhase::Writable | FailoverPhase::Completing => {
-            format!("{}; {}", promoted(record, status), doing(phase))
+            format!("{}; {}", promoted(record, status), phase_description(phase))
         }
         FailoverPhase::Succeeded => promoted(record, status),
     }
@@ -133,7 +133,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
         return format!("replicas of {old} were repointed to {new}");
     }
     let block = block_ms(record).map(times::took);
-    if hands_over(record) {
+    if is_switchover(record) {
         let block = block.map(|block| format!("; writes were blocked for {block}")).unwrap_or_default();
         return format!("switched over from {old} to {new}{block}");
     }
@@ -149,7 +149,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
 
 /// Returns a short description of a phase.
 #[must_use]
-pub fn doing(phase: FailoverPhase) -> &'static str {
+pub fn phase_description(phase: FailoverPhase) -> &'static str {
     match phase {
         FailoverPhase::Pending => "starting",
         FailoverPhase::Fencing => "fencing the old primary",
@@ -185,7 +185,7 @@ pub fn step(step: &StepStatus) -> String {
 
 /// Describes the verdict on a candidate, for example `db-2:3306 was chosen: rule Prefer`.
 #[must_use]
-pub fn judged(candidate: &CandidateStatus) -> String {
+pub fn candidate_result(candidate: &CandidateStatus) -> String {
     let verdict = match candidate.verdict {
         CandidateVerdict::Chosen => "was chosen",
         CandidateVerdict::Eligible => "was eligible",
@@ -196,7 +196,7 @@ pub fn judged(candidate: &CandidateStatus) -> String {
 
 /// Describes the predicted verdict on a candidate, for example `would be chosen`.
 #[must_use]
-pub fn foretold(candidate: &CandidateRecord) -> &'static str {
+pub fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen => "would be chosen",
         Verdict::Eligible => "is eligible",
@@ -204,11 +204,11 @@ pub fn foretold(candidate: &CandidateRecord) -> &'static str {
     }
 }
 
-/// Describes a predicted verdict like [`foretold`]. If the failover is `blocked`, no candidate would be chosen now.
+/// Describes a predicted verdict like [`candidate_prediction`]. If the failover is `blocked`, no candidate would be chosen now.
 pub(crate) fn predicted(candidate: &CandidateRecord, blocked: bool) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen if blocked => "would be chosen once the block is lifted",
-        _ => foretold(candidate),
+        _ => candidate_prediction(candidate),
     }
 }
 
@@ -228,7 +228,7 @@ pub fn failed(step: &StepStatus) -> bool {
 
 /// Describes the progress or result of a switchover or its dry run in one sentence.
 #[must_use]
-pub fn handover(switchover: &MysqlSwitchover) -> String {
+pub fn switchover_result(switchover: &MysqlSwitchover) -> String {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {
         return NOT_STARTED.to_owned();
     };
@@ -253,3 +253,10 @@ pub fn handover(switchover: &MysqlSwitchover) -> String {
         SwitchoverPhase::Prepared | SwitchoverPhase::Running => "in progress".to_owned(),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    acknowledged_by as noted, candidate_prediction as foretold, candidate_result as judged,
+    is_switchover as hands_over, phase_description as doing, switchover_result as handover,
+};

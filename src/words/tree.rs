@@ -49,7 +49,7 @@ pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
         None => (alone && node.branch.is_empty()).then(|| "no replication source".to_owned()),
     };
     let quarantine = status.quarantined.iter().filter(|one| one.address == node.server.address);
-    let quarantine = quarantine.map(|one| format!("quarantined with {}", cluster::extra(one)));
+    let quarantine = quarantine.map(|one| format!("quarantined with {}", cluster::errant_summary(one)));
     let problems = Some(cluster::problems(status, node.server)).filter(|problems| !problems.is_empty());
     from.into_iter().chain(quarantine).chain(problems).collect::<Vec<_>>().join("; ")
 }

@@ -4,7 +4,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use baton::testing::{api_proxy::Trouble, network::Cut, process::Signal, process::run};
+use baton::testing::{
+    api_proxy::Trouble,
+    network::Cut,
+    process::{Signal, run},
+};
 use tokio::time::sleep;
 
 use super::{

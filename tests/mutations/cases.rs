@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use baton::{
     core::{
         analysis::analyse,
-        candidate::{self, Ballot, Chosen, NoCandidate},
-        claim::{Right, overdue},
+        candidate::{self, Chosen, NoCandidate, SelectionInput},
+        claim::{ExecutorLease, overdue},
         election::Timing,
         gtid::GtidSet,
         observation::{FailureKind, Receiver},
@@ -15,10 +15,10 @@ use baton::{
         quarantine,
         readiness::assess,
         rebuild,
-        recovery::{Hold, Phase},
+        recovery::{JobReservation, Phase},
         reopen::{self, Reopening},
         status::{Acknowledged, Quarantined},
-        throttle::{Failing, Past, Sign, blocked},
+        throttle::{Failing, Past, Symptom, blocked},
         time::Mono,
         version::Version,
     },
@@ -75,7 +75,7 @@ fn outcome(replicas: &[(&str, &str, &str)]) -> Result<Chosen, NoCandidate> {
     let mut policy = policy();
     policy.servers.entry(addr("r1")).or_default().promotion = Some(PromotionRule::Must);
     let old = cluster.server("p").observation.clone();
-    let decision = candidate::decide(&Ballot {
+    let decision = candidate::decide(&SelectionInput {
         old_primary: &addr("p"),
         old_uuid: Some(&uuid(1)),
         old: Some(&old),
@@ -110,13 +110,13 @@ pub fn empty_replica_is_not_promoted() -> bool {
 /// Checks that a Job whose lease renewal was answered late stops acting before another executor may take over.
 pub fn late_renewal_does_not_extend_the_lease() -> bool {
     let (started, answered) = (Mono(1000), Mono(1900));
-    let until = Right::claimed(Timing::FAST, started, answered).until();
+    let until = ExecutorLease::claimed(Timing::FAST, started, answered).until();
     until.is_none_or(|until| until < started.plus_ms(Timing::FAST.lease_ms()))
 }
 
 /// Checks that a Job's executor lease cannot be taken over until its full duration has passed since the last renewal.
 pub fn valid_executor_lease_is_not_taken_over() -> bool {
-    let hold = Hold { version: "1".to_owned(), patience_ms: 3000, reason: String::new() };
+    let hold = JobReservation { version: "1".to_owned(), patience_ms: 3000, reason: String::new() };
     !overdue(&hold, Mono(1000), Mono(3999)) && overdue(&hold, Mono(1000), Mono(4000))
 }
 
@@ -134,7 +134,7 @@ pub fn three_failovers_block_the_next() -> bool {
     };
     let history = [past("shop-1", 3000), past("shop-2", 2000), past("shop-3", 1000)];
     let gone =
-        |history: &[Past]| blocked(history, None, 60_000, Some(Failing { server: &addr("r1"), sign: Sign::Gone }));
+        |history: &[Past]| blocked(history, None, 60_000, Some(Failing { server: &addr("r1"), sign: Symptom::Gone }));
     assert_eq!(gone(&history[1..]), None, "two failovers must not block a third");
     gone(&history).is_some()
 }
@@ -169,7 +169,7 @@ fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
     let mut policy = policy();
     policy.failover.rebuild = true;
     let (ackers, looks) = (BTreeSet::new(), BTreeMap::new());
-    let scene = rebuild::Scene {
+    let scene = rebuild::DecisionInputs {
         policy: &policy,
         one,
         replaced: None,
@@ -182,7 +182,7 @@ fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
         looks: &looks,
         verify: false,
     };
-    rebuild::wanted(&scene).is_ok()
+    rebuild::check_eligibility(&scene).is_ok()
 }
 
 /// Checks that an old primary is not rebuilt before its errant transactions are exported.

@@ -29,7 +29,7 @@ pub fn expired_promotion_lock_keeps_read_only() -> bool {
         let server = &topology.servers[0];
         server.query("SET GLOBAL read_only = ON").await.unwrap();
         let mut session = server.connect(Account::Baton).await.unwrap();
-        let (deadline, unfence) = (reign::note_deadline(100), reign::unfence(Series::Mysql97.version()));
+        let (deadline, unfence) = (reign::set_deadline(100), reign::unfence(Series::Mysql97.version()));
         for text in [reign::MARK_NOW, deadline.as_str(), "DO SLEEP(0.2)", unfence.as_str()] {
             session.query_drop(text).await.unwrap();
         }

@@ -3,7 +3,7 @@
 
 use baton::{
     core::{
-        observation::Look,
+        observation::ProbeResult,
         step::{Action, ActionError},
         version::Flavor,
     },
@@ -11,8 +11,8 @@ use baton::{
     mysql::{
         account::read,
         options::{Options as Reach, Tls, TlsMode},
-        session::{Known, Session},
-        watch::Pace,
+        session::{ConnectionHints, Session},
+        watch::ProbeSchedule,
     },
     on_series,
     testing::{
@@ -30,7 +30,8 @@ use super::{
 };
 
 async fn discovered_account(server: &Server) -> Option<(String, String)> {
-    let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/act", 5000).await.unwrap();
+    let mut session =
+        Session::connect(server.addr(), &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
     let found = read(&mut session, 5000).await.unwrap();
     found.map(|found| (found.user, found.password.expose_secret().to_owned()))
 }
@@ -52,7 +53,7 @@ on_series! {
 }
 
 /// Returns a predicate that matches probes whose `no_account` flag equals `wanted`.
-fn lacks_account(wanted: bool) -> impl Fn(&Look) -> bool {
+fn lacks_account(wanted: bool) -> impl Fn(&ProbeResult) -> bool {
     move |look| look.as_ref().is_ok_and(|seen| seen.no_account == wanted)
 }
 
@@ -66,7 +67,7 @@ async fn former_primary_replicates_with_account_read_from_its_replica() {
     }
     topology.caught_up(replica, primary).await.unwrap();
     let reach = Reach { operator: account("least"), replication: None, ..options() };
-    let as_replica = || Pace { held: false, ..pace(100) };
+    let as_replica = || ProbeSchedule { held: false, ..pace(100) };
     let mut watched = Watched::start(replica.addr(), reach.clone(), as_replica());
     watched.until(lacks_account(true)).await.0.unwrap();
     let repoint = Action::Repoint { source: replica.addr().clone(), semi_sync: None };

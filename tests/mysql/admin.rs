@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton::{
     core::{
         id::ServerAddr,
-        observation::{FailureKind, Look},
+        observation::{FailureKind, ProbeResult},
     },
     mysql::options::Options,
     testing::{
@@ -37,7 +37,7 @@ async fn saturated(series: Series, options_of: impl Fn(u16) -> Vec<String>, gran
     }
     let reach = || Options { operator: account("plain"), ..options() };
     let mut watched = Watched::start(server.addr(), reach(), pace(100));
-    let full = |look: &Look| {
+    let full = |look: &ProbeResult| {
         let refused = look.as_ref().ok().and_then(|seen| seen.refuses_new.as_ref());
         refused.is_some_and(|refused| refused.kind == FailureKind::Saturated)
     };

@@ -6,9 +6,9 @@ use baton::{
     core::observation::{Holder, HolderKind},
     mysql::{
         checkup,
-        look::{self, Glance, Kept},
+        look::{self, ProbeCache, ProbeOptions},
         options::Options as Reach,
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
     },
     on_series,
     testing::{
@@ -27,7 +27,7 @@ use super::{
 
 async fn session(server: &Server, name: &str) -> Session {
     let reach = Reach { operator: account(name), ..options() };
-    Session::connect(server.addr(), &reach, &Known::default(), "baton/act", 5000).await.unwrap()
+    Session::connect(server.addr(), &reach, &ConnectionHints::default(), "baton/act", 5000).await.unwrap()
 }
 
 /// A full `MEMORY` table stands in for a full disk, because both give error 1114.
@@ -42,7 +42,7 @@ async fn unsafe_startup_settings_and_full_tables_are_reported(series: Series) {
     };
     let first = found().await;
     assert_eq!((first.open_at_start, first.full, first.lacks.is_empty()), (both, false, true), "{series:?}");
-    if !series.version().tells_sources_of_settings() {
+    if !series.version().has_variables_info() {
         return;
     }
     server.query("SET GLOBAL super_read_only = ON").await.unwrap();
@@ -77,9 +77,9 @@ async fn server_that_started_read_only_gets_no_super_read_only_warning(series: S
 /// transaction.
 async fn holders(server: &Server, name: &str) -> Vec<Holder> {
     let now = clock();
-    let glance = Glance { holders: true, budget_ms: 5000, ..Glance::default() };
+    let glance = ProbeOptions { holders: true, budget_ms: 5000, ..ProbeOptions::default() };
     let mut session = session(server, name).await;
-    let seen = look::take(&mut session, &mut Kept::default(), glance, move || now()).await.unwrap();
+    let seen = look::take(&mut session, &mut ProbeCache::default(), glance, move || now()).await.unwrap();
     seen.holders.unwrap()
 }
 

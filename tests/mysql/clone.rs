@@ -1,7 +1,10 @@
 //! Tests of rebuilding a server with `CLONE INSTANCE`: the preconditions, the state afterward, and rejoining as a
 //! replica.
 
-use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use baton::{
     core::{
@@ -9,7 +12,7 @@ use baton::{
         id::ServerAddr,
         observation::Receiver,
         policy::Policy,
-        rebuild::{Course, Plan, Refusal, Scene, Seen, course, plan},
+        rebuild::{CloneProbe, CloneProgress, DecisionInputs, Plan, Refusal, clone_progress, plan},
         status::{Acknowledged, Quarantined},
         step::Action,
         time::Mono,
@@ -76,7 +79,7 @@ async fn stop(server: &mut Server) {
 }
 
 /// Probes all servers. The new primary (index 1) is probed last.
-async fn probe_all(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Result<Seen, String>> {
+async fn probe_all(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Result<CloneProbe, String>> {
     let (now, options) = (clock(), with(as_account));
     let mut all = BTreeMap::new();
     let executed = async |index: usize| -> GtidSet {
@@ -86,7 +89,7 @@ async fn probe_all(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr
     for index in [0, 2, 1] {
         let addr = topology.servers[index].addr();
         let alone = Some(&alone).filter(|_| index == 0);
-        let seen = Cloner::connect(addr, &options, &now).await.unwrap().seen(alone).await.unwrap();
+        let seen = Cloner::connect(addr, &options, &now).await.unwrap().inspect(alone).await.unwrap();
         all.insert(addr.clone(), Ok(seen));
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -112,7 +115,7 @@ async fn planned(topology: &Topology, as_account: &str) -> Result<Plan, Refusal>
         reason: String::new(),
     };
     let (policy, ackers) = (rebuild_policy(), BTreeSet::new());
-    plan(&Scene {
+    plan(&DecisionInputs {
         policy: &policy,
         one: &one,
         replaced: Some((&seen.identity.uuid, &primary.executed)),
@@ -135,14 +138,14 @@ async fn cloner(server: &Server) -> Cloner {
     Cloner::connect(server.addr(), &options(), &clock()).await.unwrap()
 }
 
-async fn progress_of(topology: &Topology, plan: &Plan) -> Course {
+async fn progress_of(topology: &Topology, plan: &Plan) -> CloneProgress {
     let [old, new] = [0, 1].map(|index| &topology.servers[index]);
     let now = clock();
     let mut recipient = Cloner::connect(old.addr(), &options(), &now).await.unwrap();
-    let (seen, copying) = (recipient.look().await.unwrap(), recipient.copying().await.unwrap());
+    let (seen, copying) = (recipient.probe().await.unwrap(), recipient.clone_status().await.unwrap());
     tokio::time::sleep(Duration::from_millis(5)).await;
-    let primary = Cloner::connect(new.addr(), &options(), &now).await.unwrap().look().await.unwrap();
-    course(&seen, copying.as_ref(), (new.addr(), &primary), Some(&plan.extra))
+    let primary = Cloner::connect(new.addr(), &options(), &now).await.unwrap().probe().await.unwrap();
+    clone_progress(&seen, copying.as_ref(), (new.addr(), &primary), Some(&plan.extra))
 }
 
 /// On a clean shutdown, MySQL confirms waiting commits even if no replica has them (M1), so the errant transactions
@@ -173,7 +176,7 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     let mut topology = diverged_and_restarted(&["--skip-replica-start=ON"]).await;
     let plan = planned(&topology, "baton").await.unwrap();
     assert_eq!((&plan.donor, plan.note.as_str(), plan.extra.count()), (topology.servers[2].addr(), "", 3), "{plan:?}");
-    assert_eq!(progress_of(&topology, &plan).await, Course::Idle);
+    assert_eq!(progress_of(&topology, &plan).await, CloneProgress::Idle);
 
     let uuid = topology.servers[0].value("SELECT @@server_uuid").await.unwrap();
     let result = cloner(&topology.servers[0]).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
@@ -185,7 +188,7 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     assert_eq!(old.value("SELECT @@server_uuid").await.unwrap(), uuid);
     assert_eq!(old.value("SELECT @@super_read_only").await.unwrap(), "1", "the server starts with super_read_only=ON");
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2");
-    assert_eq!(progress_of(&topology, &plan).await, Course::Join);
+    assert_eq!(progress_of(&topology, &plan).await, CloneProgress::Join);
 
     // The clone has copied the donor's channel, which is stopped.
     let acts = Acts::new(options());
@@ -197,7 +200,7 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2,3");
     let running = acts.act(old.addr(), Action::Look).await;
     assert_eq!(running.channels[0].receiver, Receiver::Running);
-    assert_eq!(progress_of(&topology, &plan).await, Course::Joined);
+    assert_eq!(progress_of(&topology, &plan).await, CloneProgress::Joined);
     // A late executor with the same plan is refused and changes nothing.
     let late = cloner(old).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert!(matches!(late, Err(CloneError::Refused(_))), "{late:?}");
@@ -337,6 +340,6 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
-    let joined = async || Ok(progress_of(&topology, &plan).await == Course::Joined);
+    let joined = async || Ok(progress_of(&topology, &plan).await == CloneProgress::Joined);
     eventually("the rebuilt server replicates", Duration::from_secs(20), joined).await.unwrap();
 }

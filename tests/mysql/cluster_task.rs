@@ -12,7 +12,7 @@ use baton::{
         membership::Membership,
         observation::Observation,
         policy::Policy,
-        recovery::{Hold, Recovery},
+        recovery::{JobReservation, Recovery},
         status::ClusterView,
         step::Action,
         time::Mono,
@@ -21,12 +21,12 @@ use baton::{
         cluster::{Cluster, Inputs, Outputs},
         facts::{Desired, History},
         ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
-        watching::Watching,
+        watching::ClusterProbeSchedule,
     },
     mysql::{
         execute::MysqlServers,
         options::Options,
-        watch::{Pace, Watch},
+        watch::{ProbeSchedule, Watch},
     },
 };
 use tokio::{
@@ -89,7 +89,7 @@ impl Journal for World {
         self.write(recovery);
         Ok(())
     }
-    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         Err(JournalError::Unavailable("this harness does not support taking over a recovery".to_owned()))
     }
     async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
@@ -130,7 +130,7 @@ impl ClusterTask {
         let (history, history_receiver) = watch::channel(History::default());
         let (looks, looks_receiver) = mpsc::channel(1024);
         let (view_sender, view) = watch::channel(None);
-        let (watching_sender, watching) = watch::channel(Watching::default());
+        let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
         let inputs = Inputs {
             looks: looks_receiver,
             desired: desired_receiver,
@@ -164,20 +164,21 @@ impl ClusterTask {
 
 /// Runs one watch per server, with the probe schedule that the engine requests.
 async fn watches(
-    mut watching: watch::Receiver<Watching>,
+    mut watching: watch::Receiver<ClusterProbeSchedule>,
     options: watch::Receiver<Arc<Options>>,
     servers: Arc<MysqlServers>,
-    looks: mpsc::Sender<(ServerAddr, baton::core::observation::Look)>,
+    looks: mpsc::Sender<(ServerAddr, baton::core::observation::ProbeResult)>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
 ) {
-    let mut running = std::collections::BTreeMap::<ServerAddr, watch::Sender<Pace>>::new();
+    let mut running = std::collections::BTreeMap::<ServerAddr, watch::Sender<ProbeSchedule>>::new();
     let mut tasks = JoinSet::new();
     loop {
         let wanted = watching.borrow_and_update().clone();
         for (addr, interval_ms) in &wanted.servers {
             let held = wanted.primary.as_ref() == Some(addr);
             let (answer_ms, hurry_ms) = (wanted.answer_ms, wanted.hurry_ms);
-            let pace = Pace { interval_ms: *interval_ms, answer_ms, hurry_ms, held, closes: false, lag: wanted.lag };
+            let pace =
+                ProbeSchedule { interval_ms: *interval_ms, answer_ms, hurry_ms, held, closes: false, lag: wanted.lag };
             if let Some(sender) = running.get(addr) {
                 sender.send_replace(pace);
                 continue;

@@ -4,13 +4,13 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use baton::{
-    app::export::{Manifest, Order, save},
+    app::export::{ExportRequest, Manifest, save},
     core::{gtid::GtidSet, id::ServerAddr, observation::Observation, snapshot::extra, time::Mono},
     mysql::{
         binlog,
-        look::{Glance, Kept, take},
+        look::{ProbeCache, ProbeOptions, take},
         options::{Tls, TlsMode},
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
     },
     testing::{
         folder::Folder,
@@ -26,10 +26,11 @@ use mysql_async::{BinlogStreamRequest, Conn, prelude::Queryable};
 use super::setup::{account, clock, options};
 
 async fn probe(server: &Server, now: &Arc<dyn Fn() -> Mono + Send + Sync>) -> Box<Observation> {
-    let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/test", 2000).await.unwrap();
-    let glance = Glance { slow: true, budget_ms: 2000, ..Glance::default() };
+    let mut session =
+        Session::connect(server.addr(), &options(), &ConnectionHints::default(), "baton/test", 2000).await.unwrap();
+    let glance = ProbeOptions { slow: true, budget_ms: 2000, ..ProbeOptions::default() };
     let now = Arc::clone(now);
-    take(&mut session, &mut Kept::default(), glance, move || now()).await.unwrap()
+    take(&mut session, &mut ProbeCache::default(), glance, move || now()).await.unwrap()
 }
 
 /// Returns the transactions that `seen` has and `primary` lacks. The primary is probed last, as the comparison
@@ -44,8 +45,8 @@ async fn errant(seen: &Server, primary: &Server) -> GtidSet {
     extra(&probes[0], &probes[1]).expect("this version supports detecting errant transactions")
 }
 
-fn order(server: &ServerAddr, extra: &GtidSet, folder: &Path) -> Order {
-    Order {
+fn order(server: &ServerAddr, extra: &GtidSet, folder: &Path) -> ExportRequest {
+    ExportRequest {
         server: server.clone(),
         account: account("baton"),
         tls: Tls::new(TlsMode::Preferred, None, None, std::collections::BTreeMap::new()),

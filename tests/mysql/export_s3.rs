@@ -12,7 +12,7 @@ use baton::{
         status::{Acknowledged, Quarantined},
     },
     k8s::{
-        exports::{Export, wish},
+        exports::{Export, export_settings},
         jobs::Work,
     },
     testing::{
@@ -52,7 +52,7 @@ impl Job {
         let spec = json!({ "credentials": { "secretName": "server" }, "failover": { "export": { "s3": s3 } } });
         let spec: MysqlClusterSpec = serde_json::from_value(spec).unwrap();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let settings = wish(&spec, &BTreeMap::new()).unwrap();
+        let settings = export_settings(&spec, &BTreeMap::new()).unwrap();
         let export = Export::of(&key, "uid", &settings, one).unwrap();
         let Work::Program(program) = export.task(&key, "uid", &settings, one).work else {
             panic!("the export Job must run the baton binary")

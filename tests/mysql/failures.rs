@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use baton::{
     core::{
         id::ServerAddr,
-        observation::{FailureKind, Look},
+        observation::{FailureKind, ProbeResult},
         step::{Action, ActionError},
     },
     mysql::{
         options::Options as Reach,
-        watch::{Pace, Watch},
+        watch::{ProbeSchedule, Watch},
     },
     on_series,
     testing::{
@@ -79,7 +79,10 @@ async fn previous_credentials_are_tried_after_a_rejected_login() {
 }
 
 /// Waits for the next probe result that satisfies `wanted`, and returns how long that took.
-async fn wait_for(looks: &mut mpsc::Receiver<(ServerAddr, Look)>, wanted: impl Fn(&Look) -> bool) -> Duration {
+async fn wait_for(
+    looks: &mut mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    wanted: impl Fn(&ProbeResult) -> bool,
+) -> Duration {
     let started = Instant::now();
     loop {
         let (_, look) = timeout(Duration::from_secs(10), looks.recv()).await.unwrap().unwrap();
@@ -93,7 +96,7 @@ async fn wait_for(looks: &mut mpsc::Receiver<(ServerAddr, Look)>, wanted: impl F
 async fn watch_reports_a_freeze_as_timeout_and_a_crash_as_refused() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let (_reach, reach) = watch::channel(Arc::new(options()));
-    let pace = Pace { interval_ms: 500, answer_ms: 500, hurry_ms: None, held: true, closes: false, lag: true };
+    let pace = ProbeSchedule { interval_ms: 500, answer_ms: 500, hurry_ms: None, held: true, closes: false, lag: true };
     let (_pace, pace) = watch::channel(pace);
     let (sender, mut looks) = mpsc::channel(16);
     let addr = topology.servers[0].addr().clone();
@@ -103,7 +106,7 @@ async fn watch_reports_a_freeze_as_timeout_and_a_crash_as_refused() {
         wait_for(&mut looks, Result::is_ok).await;
     }
     topology.servers[0].freeze().unwrap();
-    let failed = |kind: FailureKind| move |look: &Look| look.as_ref().is_err_and(|failure| failure.kind == kind);
+    let failed = |kind: FailureKind| move |look: &ProbeResult| look.as_ref().is_err_and(|failure| failure.kind == kind);
     let took = wait_for(&mut looks, failed(FailureKind::Silent)).await;
     assert!(took < Duration::from_millis(1500), "frozen: {took:?}");
     topology.servers[0].thaw().unwrap();

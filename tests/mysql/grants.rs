@@ -12,7 +12,7 @@ use baton::{
     mysql::{
         options::Options as Reach,
         rights,
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
     },
     on_series,
     testing::{
@@ -58,7 +58,7 @@ async fn the_documented_account_fails_over(series: Series) {
     }
     let reach = Reach { operator: account("least"), ..options() };
     let [old, new, other]: [ServerAddr; 3] = topology.addresses().try_into().unwrap();
-    let mut session = Session::connect(&old, &reach, &Known::default(), "baton/act", 5000).await.unwrap();
+    let mut session = Session::connect(&old, &reach, &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
     let held = rights::held(&mut session, 5000).await.unwrap();
     assert_eq!(rights::missing(session.version, &held), Vec::<&str>::new(), "{series:?}: {held:?}");
     let acts = Acts::new(reach);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use baton::{
     core::observation::FailureKind,
-    mysql::session::{Known, Session},
+    mysql::session::{ConnectionHints, Session},
     testing::topology::{Topology, eventually},
 };
 use tokio::time::{Instant, sleep};
@@ -25,7 +25,8 @@ fn has_stopped(pid: u32) -> bool {
 pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Option<FailureKind>) {
     let server = &mut topology.servers[0];
     server.query("SET GLOBAL read_only = 0").await.unwrap();
-    let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/act", 5000).await.unwrap();
+    let mut session =
+        Session::connect(server.addr(), &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
     let id = session.id();
     server.freeze().unwrap();
     let pid = server.pid().unwrap();

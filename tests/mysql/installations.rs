@@ -6,7 +6,7 @@ use baton::{
     core::{id::ServerAddr, step::Action},
     mysql::{
         options::{Options as Reach, Tls, TlsMode},
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
     },
     testing::{
         folder::Folder,
@@ -42,7 +42,8 @@ async fn an_unsupported_authentication_plugin_is_named() {
     let server = &topology.servers[0];
     server.query("CREATE USER dated IDENTIFIED WITH sha256_password BY 'dated'").await.unwrap();
     let reach = Reach { operator: account("dated"), ..options() };
-    let error = Session::connect(server.addr(), &reach, &Known::default(), "baton/act", 5000).await.err().unwrap();
+    let error =
+        Session::connect(server.addr(), &reach, &ConnectionHints::default(), "baton/act", 5000).await.err().unwrap();
     assert!(error.to_string().contains("sha256_password"), "{error}");
 }
 

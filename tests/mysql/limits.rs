@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use baton::{
     mysql::{
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
         statement::Database,
     },
     testing::{
@@ -29,7 +29,7 @@ async fn oversized_results_fail_with_the_limit() {
     let error = row(5_000_000).await.unwrap_err().to_string();
     assert!(error.contains("a row is larger than the limit of 4 MiB"), "{error}");
 
-    let mut session = Session::connect(addr, &options(), &Known::default(), "test", 30_000).await.unwrap();
+    let mut session = Session::connect(addr, &options(), &ConnectionHints::default(), "test", 30_000).await.unwrap();
     let rows = |count: usize| vec!["SELECT REPEAT('x', 4000000)"; count].join(" UNION ALL ");
     assert_eq!(session.query("read", &rows(8), 1, 30_000).await.unwrap()[0].len(), 8);
     let error = session.query("read", &rows(9), 1, 30_000).await.unwrap_err().to_string();

@@ -6,14 +6,14 @@ use std::{path::Path, sync::Arc, time::Duration};
 use baton::{
     core::{
         id::ServerAddr,
-        observation::{Channel, FailureKind, Look, Observation},
+        observation::{Channel, FailureKind, Observation, ProbeResult},
         step::{Action, ActionError},
     },
     engine::ports::Servers,
     mysql::{
         execute::MysqlServers,
         options::{Options as Reach, Pem, Queries, Tls, TlsMode},
-        watch::{Pace, Watch},
+        watch::{ProbeSchedule, Watch},
     },
     on_series,
     testing::{
@@ -36,14 +36,14 @@ const HOSTILE: &str = "a'b\"c\\\n$(id)`;--<b>";
 /// A running watch, with its inputs and its probe results.
 pub(crate) struct Watched {
     reach: watch::Sender<Arc<Reach>>,
-    pace: watch::Sender<Pace>,
-    looks: mpsc::Receiver<(ServerAddr, Look)>,
+    pace: watch::Sender<ProbeSchedule>,
+    looks: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     pub(crate) servers: Arc<MysqlServers>,
     task: JoinHandle<()>,
 }
 
 impl Watched {
-    pub(crate) fn start(addr: &ServerAddr, reach: Reach, pace: Pace) -> Self {
+    pub(crate) fn start(addr: &ServerAddr, reach: Reach, pace: ProbeSchedule) -> Self {
         let (reach, options) = watch::channel(Arc::new(reach));
         let (pace, paces) = watch::channel(pace);
         let (sender, looks) = mpsc::channel(64);
@@ -53,13 +53,13 @@ impl Watched {
         Self { reach, pace, looks, servers, task: tokio::spawn(watch.run()) }
     }
 
-    pub(crate) async fn next(&mut self) -> Look {
+    pub(crate) async fn next(&mut self) -> ProbeResult {
         timeout(Duration::from_secs(10), self.looks.recv()).await.unwrap().unwrap().1
     }
 
     /// Returns the first probe result that satisfies `wanted`, the time until it arrived, and the longest gap between
     /// results.
-    pub(crate) async fn until(&mut self, wanted: impl Fn(&Look) -> bool) -> (Look, Duration, Duration) {
+    pub(crate) async fn until(&mut self, wanted: impl Fn(&ProbeResult) -> bool) -> (ProbeResult, Duration, Duration) {
         let started = Instant::now();
         let (mut last, mut gap) = (started, Duration::ZERO);
         loop {
@@ -80,8 +80,8 @@ impl Drop for Watched {
     }
 }
 
-pub(crate) fn pace(interval_ms: u64) -> Pace {
-    Pace { interval_ms, answer_ms: 1000, hurry_ms: None, held: true, closes: false, lag: true }
+pub(crate) fn pace(interval_ms: u64) -> ProbeSchedule {
+    ProbeSchedule { interval_ms, answer_ms: 1000, hurry_ms: None, held: true, closes: false, lag: true }
 }
 
 fn query(text: &str) -> Option<String> {
@@ -110,7 +110,7 @@ async fn facts(series: Series) {
         promotion_rule: query("SELECT 'prefer' FROM app.meta WHERE 1 = 0"),
     };
     let mut watched = Watched::start(server.addr(), Reach { queries, ..options() }, pace(100));
-    let known = |look: &Look| look.as_ref().is_ok_and(|seen| seen.facts.cluster_name.is_some());
+    let known = |look: &ProbeResult| look.as_ref().is_ok_and(|seen| seen.facts.cluster_name.is_some());
     let (look, _, gap) = watched.until(known).await;
     assert!(gap < Duration::from_secs(2), "{series:?}: a slow query delayed the probes by {gap:?}");
     let facts = look.unwrap().facts;
@@ -147,7 +147,7 @@ async fn server_at_max_connections_counts_as_alive() {
     assert_eq!(plain.next().await.unwrap().refuses_new, None);
     // The watch has two connections: one for probes and one for surveys.
     server.query("SET GLOBAL max_connections = 2").await.unwrap();
-    let refuses = |look: &Look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_some());
+    let refuses = |look: &ProbeResult| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_some());
     let (seen, ..) = plain.until(refuses).await;
     assert_eq!(
         seen.unwrap().refuses_new.unwrap().kind,

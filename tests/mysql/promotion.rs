@@ -15,8 +15,8 @@ use baton::{
         step::{Action, ActionError},
     },
     mysql::{
-        dialect::reign::claimants,
-        session::{Known, Session},
+        dialect::reign::epoch_sessions,
+        session::{ConnectionHints, Session},
     },
     on_series,
     testing::{
@@ -303,9 +303,9 @@ on_series! {
 async fn taking_the_promotion_lock_kills_standby_sessions() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
-    let mut ready = Session::connect(addr, &options(), &Known::default(), "baton/act", 5000).await.unwrap();
+    let mut ready = Session::connect(addr, &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
     // Every standby session runs this query before it is stored, which tags it with epoch 0.
-    ready.query("list promotion sessions", claimants(ready.version), 1, 5000).await.unwrap();
+    ready.query("list promotion sessions", epoch_sessions(ready.version), 1, 5000).await.unwrap();
     ready.query("SELECT 1", "SELECT 1", 1, 5000).await.unwrap();
     Acts::new(options()).act(addr, claim(1)).await;
     assert!(ready.query("SELECT 1", "SELECT 1", 1, 5000).await.is_err());

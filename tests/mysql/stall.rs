@@ -11,7 +11,7 @@ use std::{
 use baton::{
     core::{
         id::ServerAddr,
-        observation::{Commits, Look},
+        observation::{Commits, ProbeResult},
         step::Action,
     },
     engine::ports::Servers,
@@ -55,11 +55,11 @@ async fn writer(server: &Server) -> (Arc<AtomicU64>, JoinHandle<()>) {
     (acknowledged, task)
 }
 
-fn commits(look: &Look) -> Option<Commits> {
+fn commits(look: &ProbeResult) -> Option<Commits> {
     look.as_ref().ok()?.commits
 }
 
-fn hang(look: &Look) -> bool {
+fn hang(look: &ProbeResult) -> bool {
     commits(look).is_some_and(|commits| commits.waiting > 0)
 }
 

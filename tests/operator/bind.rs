@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use baton::{
-    routing::dns::{DnsError, Key, Place},
+    routing::dns::{DnsError, DnsRoute, Key},
     testing::{
         folder::Folder,
         name_server::{KEY, NameServer, ZONE},
@@ -46,10 +46,10 @@ async fn start(folder: &Path) -> (String, Process) {
     (address.to_string(), process)
 }
 
-fn place(server: &str, label: &str) -> Place {
+fn place(server: &str, label: &str) -> DnsRoute {
     let [name, algorithm, secret] = KEY;
     let key = Key { name: name.to_owned(), algorithm: algorithm.to_owned(), secret: secret.into() };
-    Place {
+    DnsRoute {
         server: server.to_owned(),
         zone: ZONE.to_owned(),
         name: format!("{label}.{ZONE}"),
@@ -62,20 +62,20 @@ fn place(server: &str, label: &str) -> Place {
 async fn the_check_fails_exactly_when_bind_would_refuse_the_update() {
     let folder = Folder::new().unwrap();
     let (server, _bind) = start(folder.path()).await;
-    let unsigned = Place { key: None, ..place(&server, "allowed") };
+    let unsigned = DnsRoute { key: None, ..place(&server, "allowed") };
     for place in ["no-grant", "no-epoch", "only-a"].map(|label| place(&server, label)).into_iter().chain([unsigned]) {
-        let update = place.lead_to("192.0.2.2", 8, DEADLINE).await;
+        let update = place.point_to("192.0.2.2", 8, DEADLINE).await;
         assert!(matches!(update, Err(DnsError::Refused(..))), "update of {place:?}: {update:?}");
-        let check = place.lead_to("192.0.2.1", 7, DEADLINE).await;
+        let check = place.point_to("192.0.2.1", 7, DEADLINE).await;
         assert!(matches!(check, Err(DnsError::Refused(..))), "check of {place:?}: {check:?}");
     }
     let (allowed, journal) = (place(&server, "allowed"), folder.path().join("zone.jnl"));
-    assert!(!allowed.lead_to("192.0.2.1", 7, DEADLINE).await.unwrap());
+    assert!(!allowed.point_to("192.0.2.1", 7, DEADLINE).await.unwrap());
     assert!(!journal.exists(), "the check must not change the zone");
     for (epoch, host) in (8..).zip(["192.0.2.2", "2001:db8::2", "db-2.example"]) {
-        assert!(allowed.lead_to(host, epoch, DEADLINE).await.unwrap());
+        assert!(allowed.point_to(host, epoch, DEADLINE).await.unwrap());
         let size = fs::metadata(&journal).unwrap().len();
-        assert!(!allowed.lead_to(host, epoch, DEADLINE).await.unwrap());
+        assert!(!allowed.point_to(host, epoch, DEADLINE).await.unwrap());
         assert_eq!(fs::metadata(&journal).unwrap().len(), size, "the check of {host} must not change the zone");
     }
 }
@@ -85,11 +85,11 @@ async fn the_check_does_not_change_a_zone_in_knot() {
     let server = NameServer::start().await.unwrap();
     let (place, limit) = (place(server.addr(), "shop"), Duration::from_secs(10));
     for (epoch, host) in (8..).zip(["192.0.2.2", "2001:db8::2", "db-2.example"]) {
-        assert!(place.lead_to(host, epoch, limit).await.unwrap());
+        assert!(place.point_to(host, epoch, limit).await.unwrap());
         let records = || [ZONE, &place.name].map(|name| server.records(name));
         let before = records();
         assert!(before[0].iter().any(|record| record.contains("SOA")), "{before:?}");
-        assert!(!place.lead_to(host, epoch, limit).await.unwrap());
+        assert!(!place.point_to(host, epoch, limit).await.unwrap());
         assert_eq!(records(), before);
     }
 }

@@ -3,15 +3,17 @@
 
 use std::time::{Duration, Instant};
 
-use baton::core::id::ServerAddr;
-use baton::testing::{
-    consul::{self, Consul},
-    name_server::{KEY, NameServer},
-    proxy::{Proxy, SERVER},
-    router::Router,
-    series::Series,
-    topology::Topology,
-    writers::{Config, Writers, check},
+use baton::{
+    core::id::ServerAddr,
+    testing::{
+        consul::{self, Consul},
+        name_server::{KEY, NameServer},
+        proxy::{Proxy, SERVER},
+        router::Router,
+        series::Series,
+        topology::Topology,
+        writers::{Config, Writers, check},
+    },
 };
 use serde_json::{Value, json};
 

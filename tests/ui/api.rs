@@ -3,11 +3,12 @@
 use std::{net::IpAddr, sync::Arc};
 
 use baton::{
-    api::mysql_registration::Deed,
+    api::mysql_registration::AuditEntry,
     core::id::ClusterKey,
     http::{
         orchestrator::{
-            Asked, Change, Clusters, Deeds, Operations, Said, Which, acts::Wish, cluster::Cluster, meta::Node,
+            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations,
+            acts::ActionRequest, cluster::Cluster, meta::Node,
         },
         page::Source,
     },
@@ -55,9 +56,9 @@ impl Clusters for World {
         async { Ok(()) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+    fn ask(&self, key: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult> {
         self.log_request(&request);
-        let record = (!matches!(request, Wish::Operation(_))).then(|| failover(&key.name, "Succeeded", 0));
+        let record = (!matches!(request, ActionRequest::Operation(_))).then(|| failover(&key.name, "Succeeded", 0));
         async { Ok(record) }.boxed()
     }
 
@@ -69,7 +70,12 @@ impl Clusters for World {
         async { changed }.boxed()
     }
 
-    fn acknowledge(&self, key: &ClusterKey, which: Which, acknowledgment: Said) -> BoxFuture<'_, Result<(), String>> {
+    fn acknowledge(
+        &self,
+        key: &ClusterKey,
+        which: FailoverFilter,
+        acknowledgment: Acknowledgment,
+    ) -> BoxFuture<'_, Result<(), String>> {
         self.log_request(&acknowledgment);
         let mut clusters = self.made();
         let records = &mut clusters.get_mut(key).unwrap().records;
@@ -86,11 +92,11 @@ impl Clusters for World {
     fn let_act(&self, acts: bool) -> BoxFuture<'_, Result<(), String>> {
         self.log_request(&acts);
         let what = if acts { "enable-global-recoveries" } else { "disable-global-recoveries" };
-        self.switched.lock().unwrap().push(Deed::new(Timestamp::now(), what, None, ANN, ""));
+        self.switched.lock().unwrap().push(AuditEntry::new(Timestamp::now(), what, None, ANN, ""));
         async { Ok(()) }.boxed()
     }
 
-    fn switched(&self) -> Deeds {
+    fn switched(&self) -> AuditEntries {
         self.switched.lock().unwrap().clone()
     }
 }

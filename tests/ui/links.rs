@@ -48,7 +48,7 @@ async fn redirect_target(router: &Router, path: &str) -> String {
 
 #[tokio::test]
 async fn every_link_works_under_a_path_prefix() {
-    let served = orchestrator::below("/baton", pages(&World::of(5)));
+    let served = orchestrator::with_prefix("/baton", pages(&World::of(5)));
     for typed in ["/baton", "/baton/", "/baton/web"] {
         assert_eq!(redirect_target(&served, typed).await, "/baton/web/", "{typed}");
     }
@@ -90,7 +90,7 @@ async fn pagination_links_reach_the_whole_history() {
 
 #[tokio::test]
 async fn orchestrator_urls_redirect_to_equivalent_pages() {
-    let served = orchestrator::below("/orc", pages(&World::of(5)));
+    let served = orchestrator::with_prefix("/orc", pages(&World::of(5)));
     for (old, new) in [
         ("clusters", ""),
         ("discover", ""),

@@ -25,7 +25,7 @@ use axum::{
 use baton::{
     api::{
         MysqlRegistrationSpec,
-        mysql_registration::{Deed, Rest},
+        mysql_registration::{AuditEntry, MaintenanceWindow},
     },
     http::page::router,
 };
@@ -148,7 +148,7 @@ async fn text_from_servers_is_html_escaped() {
         record.spec.cause.reason = Some(evil.to_owned());
         vec![record]
     };
-    world.switched.lock().unwrap().push(Deed::new(Timestamp::now(), evil, None, evil, evil));
+    world.switched.lock().unwrap().push(AuditEntry::new(Timestamp::now(), evil, None, evil, evil));
     for name in ["crm", "billing"] {
         let mut clusters = world.made();
         let status = clusters.get_mut(&key(name)).unwrap().object.status.as_mut().unwrap();
@@ -283,7 +283,13 @@ async fn ending_maintenance_also_ends_downtimes_from_the_api() {
     let world = World::of(5);
     let [resting, other] = ["shop-db-3:3306", "shop-db-2:3306"];
     let rest = |server: &str| {
-        Rest::new(server.to_owned(), Timestamp::now(), Timestamp::MAX, "bob".to_owned(), "new disk".to_owned())
+        MaintenanceWindow::new(
+            server.to_owned(),
+            Timestamp::now(),
+            Timestamp::MAX,
+            "bob".to_owned(),
+            "new disk".to_owned(),
+        )
     };
     let registered = MysqlRegistrationSpec {
         downtimes: vec![rest(resting), rest(other)],

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use baton::http::{
     access::{
-        Access, Method, Power,
+        Access, Method, WriteAccess,
         server::Server,
         tokens::{Holder, Reviews},
     },
@@ -32,7 +32,7 @@ impl Reviews for Tokens {
 pub async fn serve(world: Arc<World>, address: &str, method: Method, stop: CancellationToken) -> SocketAddr {
     let server = Server::bind(address.parse().unwrap(), None).await.unwrap();
     let address = server.address().unwrap();
-    let access = Access::new(method, Power::default(), Arc::new(Tokens)).unwrap();
+    let access = Access::new(method, WriteAccess::default(), Arc::new(Tokens)).unwrap();
     let pages = page::router(world.clone(), stop.clone()).fallback_service(orchestrator::router(world));
     tokio::spawn(server.run(access, "baton", pages, stop));
     address

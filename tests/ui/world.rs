@@ -13,7 +13,7 @@ use baton::{
     api::{
         MysqlCluster, MysqlClusterStatus, MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec,
         MysqlSwitchover, MysqlSwitchoverSpec,
-        mysql_registration::{Deed, Tag},
+        mysql_registration::{AuditEntry, Tag},
     },
     core::{
         id::{ClusterKey, Epoch},
@@ -24,13 +24,13 @@ use baton::{
     engine::{
         decide::decide,
         facts::{Desired, Facts, History},
-        picture::Picture,
+        picture::ClusterState,
     },
     http::{
-        orchestrator::{Asked, acts::Wish, meta::Node},
+        orchestrator::{ActionResult, acts::ActionRequest, meta::Node},
         page::{Change, Cluster, Source},
     },
-    k8s::controller::status::{Shown, render},
+    k8s::controller::status::{StatusInput, render},
     testing::snapshot::{self, addr, policy},
 };
 use futures::{FutureExt, future::BoxFuture};
@@ -47,7 +47,7 @@ pub struct FakeCluster {
     pub registered: Arc<MysqlRegistrationSpec>,
     pub epoch: u64,
     /// Cluster state as of the last status update.
-    pub picture: Option<Arc<Picture>>,
+    pub picture: Option<Arc<ClusterState>>,
     /// Whether to simulate a cluster that no operator has probed.
     pub unseen: bool,
 }
@@ -58,7 +58,7 @@ pub struct World {
     pub clusters: Mutex<BTreeMap<ClusterKey, FakeCluster>>,
     pub asked: Mutex<Vec<String>>,
     /// Audit entries for enabling and disabling recoveries globally.
-    pub switched: Mutex<Vec<Deed>>,
+    pub switched: Mutex<Vec<AuditEntry>>,
     /// Whether to simulate that no operator replica is the leader.
     pub leaderless: AtomicBool,
 }
@@ -117,7 +117,7 @@ impl FakeCluster {
     /// Updates the cluster's status from the probe results, as the operator does.
     pub fn update_status(&mut self, now: Timestamp) {
         let picture = self.now();
-        let shown = Shown {
+        let shown = StatusInput {
             generation: Some(1),
             cluster_name: self.policy.cluster_name.clone(),
             domain: self.object.spec.domain.clone(),
@@ -135,7 +135,7 @@ impl FakeCluster {
         self.picture = Some(Arc::new(picture));
     }
 
-    fn now(&self) -> Picture {
+    fn now(&self) -> ClusterState {
         let snapshot = self.seen.snapshot.clone();
         let desired = Desired::new(self.policy.clone(), snapshot.primary.clone(), Epoch(self.epoch));
         let facts = Facts {
@@ -149,7 +149,7 @@ impl FakeCluster {
             readers: None,
         };
         let view = Some(decide(&snapshot, &facts).view);
-        Picture::new(snapshot, self.policy.clone(), History::default(), view)
+        ClusterState::new(snapshot, self.policy.clone(), History::default(), view)
     }
 
     fn cluster(&self, key: &ClusterKey) -> Cluster {
@@ -351,10 +351,10 @@ impl Source for World {
         async move { Ok(result) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+    fn ask(&self, key: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult> {
         self.log_request(&request);
         let name = key.name.clone();
-        if let Wish::Operation(request) = &request {
+        if let ActionRequest::Operation(request) = &request {
             let host = |server: &str| server.split(':').next().unwrap().to_owned();
             let (server, source) = (host(&request.server), request.source.as_deref().map(host));
             let known = self.made()[key].seen.names().to_owned();

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover, unserved::UNSERVED,
+    MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover, unserved::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.
@@ -53,9 +53,9 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     normalised.collect()
 }
 
-/// Adds the rules of [`UNSERVED`] to the schema of `spec`.
+/// Adds the rules of [`UNSUPPORTED`] to the schema of `spec`.
 fn reject_unsupported(spec: &mut Value) {
-    let rules = UNSERVED.iter().map(|refused| json!({ "rule": refused.rule, "message": refused.message }));
+    let rules = UNSUPPORTED.iter().map(|refused| json!({ "rule": refused.rule, "message": refused.message }));
     if let Some(present) = spec.get_mut("x-kubernetes-validations").and_then(Value::as_array_mut) {
         present.extend(rules);
     }

@@ -39,14 +39,14 @@ pub struct MysqlRegistrationSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into()]))]
-    pub downtimes: Vec<Rest>,
+    pub downtimes: Vec<MaintenanceWindow>,
 
     /// Servers under maintenance (orchestrator's begin-maintenance), each with one owner at a time. The effect is the
     /// same as for downtimes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into()]))]
-    pub maintenance: Vec<Rest>,
+    pub maintenance: Vec<MaintenanceWindow>,
 
     /// Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
     /// rules, except a MustNot in the servers or promotion.rules of the MysqlCluster.
@@ -71,13 +71,13 @@ pub struct MysqlRegistrationSpec {
     /// it and keeps the latest 100 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
-    pub changes: Vec<Deed>,
+    pub changes: Vec<AuditEntry>,
 }
 
 /// A downtime or maintenance window of one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-pub struct Rest {
+pub struct MaintenanceWindow {
     /// Address of the server, as host:port.
     #[schemars(
         length(min = 3, max = 262),
@@ -158,7 +158,7 @@ pub struct Pool {
 /// An audit log entry.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-pub struct Deed {
+pub struct AuditEntry {
     /// Time of the change.
     pub at: Time,
 
@@ -184,7 +184,7 @@ pub struct Deed {
     pub said: String,
 }
 
-impl Rest {
+impl MaintenanceWindow {
     /// Creates a downtime or maintenance window for `server`.
     #[must_use]
     pub fn new(server: String, since: Timestamp, until: Timestamp, owner: String, reason: String) -> Self {
@@ -223,7 +223,7 @@ impl MysqlRegistrationSpec {
     /// the same effect.
     #[must_use]
     pub fn rests(&self) -> Vec<Maintenance> {
-        let entry = |rest: &Rest| Maintenance {
+        let entry = |rest: &MaintenanceWindow| Maintenance {
             servers: vec![rest.server.clone()],
             until: Time(rest.until.0),
             reason: rest.reason.clone(),
@@ -239,3 +239,7 @@ impl MysqlRegistrationSpec {
         self.maintenance.retain(|rest| !servers.contains(&rest.server));
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{AuditEntry as Deed, MaintenanceWindow as Rest};

@@ -6,7 +6,7 @@
 
 /// A validation rule that rejects an unimplemented value.
 #[derive(Debug, Clone, Copy)]
-pub struct Unserved {
+pub struct Unsupported {
     /// CEL expression on `spec` that is true unless the value is used.
     pub rule: &'static str,
     /// Validation error shown to the user.
@@ -14,14 +14,18 @@ pub struct Unserved {
 }
 
 /// Rules for all unimplemented values.
-pub const UNSERVED: &[Unserved] = &[
-    Unserved {
+pub const UNSUPPORTED: &[Unsupported] = &[
+    Unsupported {
         rule: "self.discovery.addresses != 'Resolve'",
         message: "discovery.addresses Resolve is not supported yet; list the servers by IP address",
     },
-    Unserved {
+    Unsupported {
         rule: "self.failover.detachLost",
         message: "failover.detachLost false is not supported yet: \
                   replicas that cannot replicate from the new primary always keep their receiver threads stopped",
     },
 ];
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{UNSUPPORTED as UNSERVED, Unsupported as Unserved};

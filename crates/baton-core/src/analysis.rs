@@ -178,8 +178,8 @@ fn suppress_actions(found: &mut [Analysis], policy: &Policy) {
         }
         let others: BTreeSet<_> =
             analysis.evidence.iter().map(|seen| &seen.server).filter(|server| **server != analysis.server).collect();
-        let all_others = !others.is_empty() && others.iter().all(|server| policy.rests(server).is_some());
-        analysis.skipped = policy.rests(&analysis.server).is_some() || all_others;
+        let all_others = !others.is_empty() && others.iter().all(|server| policy.exclusion_reason(server).is_some());
+        analysis.skipped = policy.exclusion_reason(&analysis.server).is_some() || all_others;
     }
 }
 

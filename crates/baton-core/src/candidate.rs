@@ -46,7 +46,7 @@ pub const EMPTY: &str = "the server has no transactions (empty GTID set), so it 
 
 /// Inputs of candidate selection.
 #[derive(Debug, Clone, Copy)]
-pub struct Ballot<'a> {
+pub struct SelectionInput<'a> {
     /// Address of the primary to replace.
     pub old_primary: &'a ServerAddr,
     /// The old primary's `server_uuid`, if known. Transactions with this UUID are never errant, even on a replica that
@@ -172,7 +172,7 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
 
 /// Selects the server to promote and gives every replica a verdict.
 #[must_use]
-pub fn decide(ballot: &Ballot<'_>) -> Decision {
+pub fn decide(ballot: &SelectionInput<'_>) -> Decision {
     let mut exclusions: BTreeMap<_, _> = ballot
         .replicas
         .iter()
@@ -187,7 +187,7 @@ pub fn decide(ballot: &Ballot<'_>) -> Decision {
 /// Returns the servers to exclude because most replicas could not replicate from them (newer version or incompatible
 /// binary log format). Such a server is excluded only if one without that problem has all its transactions: keeping the
 /// data matters more than the upgrade order.
-fn replaceable(ballot: &Ballot<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
+fn replaceable(ballot: &SelectionInput<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
     let eligible = ballot.replicas.iter().filter(|(addr, _)| !excluded.contains_key(*addr));
     let (new, others): (Vec<_>, Vec<_>) =
         eligible.map(|(addr, seen)| (addr, seen, too_new(ballot, addr, seen))).partition(|(.., why)| why.is_some());
@@ -196,7 +196,7 @@ fn replaceable(ballot: &Ballot<'_>, excluded: &BTreeMap<ServerAddr, String>) -> 
     new.filter_map(|(addr, _, why)| Some((addr.clone(), why?.to_owned()))).collect()
 }
 
-fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Result<Chosen, NoCandidate> {
+fn choose(ballot: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Result<Chosen, NoCandidate> {
     if ballot.replicas.is_empty() {
         return Err(NoCandidate::NobodyAnswers);
     }
@@ -244,7 +244,11 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
 }
 
 /// Returns why the requested server cannot be promoted, regardless of what the other replicas have.
-fn unfit(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>, wanted: &ServerAddr) -> Option<String> {
+fn unfit(
+    ballot: &SelectionInput<'_>,
+    exclusions: &BTreeMap<ServerAddr, String>,
+    wanted: &ServerAddr,
+) -> Option<String> {
     let absent = || {
         ballot
             .absent
@@ -303,7 +307,7 @@ fn most_advanced_eligible<'a>(
 /// 8. Server version, oldest first.
 type Rank = ((bool, bool), bool, PromotionRule, usize, bool, bool, u64, usize, (u16, u16, u16));
 
-fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
+fn rank(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
     let seen = ballot.replicas.get(addr)?;
     let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
     let own = facts_of(addr, Some(seen), ballot.policy);
@@ -329,7 +333,7 @@ pub(super) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> b
         let refused = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
         refused || !channel.applier_running
     };
-    let excluded = policy.rests(addr).is_some();
+    let excluded = policy.exclusion_reason(addr).is_some();
     !excluded && !seen.channels.is_empty() && !seen.channels.iter().any(broken) && !seen.total().is_empty()
 }
 
@@ -359,3 +363,7 @@ pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet
         incompatibility(replica, source)
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SelectionInput as Ballot;

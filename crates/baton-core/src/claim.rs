@@ -5,19 +5,19 @@
 
 use super::{
     election::Timing,
-    recovery::Hold,
+    recovery::JobReservation,
     rules::{Rule, holds},
     time::Mono,
 };
 
 /// A Job's executor lease on a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Right {
+pub struct ExecutorLease {
     timing: Timing,
     until: Option<Mono>,
 }
 
-impl Right {
+impl ExecutorLease {
     /// Creates the executor lease for a successful claim that was sent at `started` and answered at `now`.
     #[must_use]
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
@@ -58,9 +58,13 @@ impl Right {
 
 /// Checks whether a record held for a Job, and seen unchanged since `since`, may be taken over at `now`.
 #[must_use]
-pub fn overdue(hold: &Hold, since: Mono, now: Mono) -> bool {
+pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ExecutorLease as Right;
 
 #[cfg(test)]
 mod tests {
@@ -68,7 +72,7 @@ mod tests {
 
     #[test]
     fn executor_lease_counts_from_the_request_and_ends_before_takeover() {
-        let mut right = Right::claimed(Timing::FAST, Mono(1000), Mono(1100));
+        let mut right = ExecutorLease::claimed(Timing::FAST, Mono(1000), Mono(1100));
         assert_eq!(right.until(), Some(Mono(3000)));
         right.renewed(Mono(1500), Mono(1600));
         assert_eq!(right.until(), Some(Mono(3500)));
@@ -79,15 +83,15 @@ mod tests {
 
     #[test]
     fn ended_executor_lease_is_never_renewed() {
-        let mut late = Right::claimed(Timing::FAST, Mono(0), Mono(10));
+        let mut late = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
         late.renewed(Mono(1900), Mono(2000));
         assert_eq!(late.until(), None, "the response arrived after the lease expired");
-        let mut lost = Right::claimed(Timing::FAST, Mono(0), Mono(10));
+        let mut lost = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
         lost.lost();
         lost.renewed(Mono(20), Mono(30));
         assert_eq!(lost.until(), None);
         assert_eq!(
-            Right::claimed(Timing::FAST, Mono(0), Mono(2000)).until(),
+            ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(2000)).until(),
             None,
             "the response to the claim was too late"
         );

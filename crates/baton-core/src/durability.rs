@@ -89,7 +89,7 @@ impl Durability {
     /// Returns the number of unknown semi-sync replicas to report to the user. It omits known servers that have just
     /// disabled semi-sync, because the primary may list their old connection for a few more seconds.
     #[must_use]
-    pub fn strangers(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
+    pub fn unknown_replicas_to_report(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
         let unknown = Self::found(snapshot, primary).unknown_ackers;
         if unknown == 0 {
             return 0;
@@ -164,7 +164,7 @@ fn lost<'a>(snapshot: &'a Snapshot, known: &[(&ServerAddr, &ServerState)]) -> Ve
         return Vec::new();
     }
     let all = all(known.iter().filter_map(|(_, state)| state.last.as_ref()));
-    lost.filter(|(_, forgot)| !forgot.made_good(&all)).map(|(addr, _)| addr).collect()
+    lost.filter(|(_, forgot)| !forgot.is_covered_by(&all)).map(|(addr, _)| addr).collect()
 }
 
 /// Checks whether the server with UUID `named`, which the primary listed as a semi-sync replica at `at`, no longer
@@ -191,7 +191,10 @@ fn is_not_writable(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
 /// Returns those of `servers` whose GTID sets can be trusted to contain every commit that they acknowledged. A server
 /// that lost data qualifies only if `servers` together have everything that it may have lost.
 #[must_use]
-pub fn vouching<'a>(snapshot: &Snapshot, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Vec<&'a ServerAddr> {
+pub fn trusted_replicas<'a>(
+    snapshot: &Snapshot,
+    servers: impl IntoIterator<Item = &'a ServerAddr>,
+) -> Vec<&'a ServerAddr> {
     let servers: Vec<_> = servers.into_iter().collect();
     let forgot = |addr: &ServerAddr| snapshot.servers.get(addr).and_then(|state| state.forgot.as_ref());
     if servers.iter().all(|addr| forgot(addr).is_none()) {
@@ -200,7 +203,7 @@ pub fn vouching<'a>(snapshot: &Snapshot, servers: impl IntoIterator<Item = &'a S
     let all = all(servers.iter().filter_map(|addr| snapshot.last(addr)));
     let wrote = |state: &ServerState| state.last.as_ref().is_some_and(|seen| !seen.executed.is_empty());
     let all_empty = !snapshot.servers.values().any(wrote);
-    let trusted = |addr: &&ServerAddr| all_empty || forgot(addr).is_none_or(|forgot| forgot.made_good(&all));
+    let trusted = |addr: &&ServerAddr| all_empty || forgot(addr).is_none_or(|forgot| forgot.is_covered_by(&all));
     servers.into_iter().filter(trusted).collect()
 }
 
@@ -271,3 +274,7 @@ fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: 
 pub fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::trusted_replicas as vouching;

@@ -132,7 +132,7 @@ pub struct Prune {
 
 /// The pruning decision for the objects whose clusters are not listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Farewell {
+pub struct PruneDecision {
     /// For each missing cluster, the time since which it has been continuously missing.
     pub missing: BTreeMap<String, Mono>,
     /// Names of the objects to delete.
@@ -147,23 +147,23 @@ pub struct Farewell {
 /// that name from the previous decision. `problem_count` is the number of problems found while reading and applying the
 /// inventory.
 #[must_use]
-pub fn farewell(
+pub fn decide_pruning(
     inventory: &Inventory,
     present: &BTreeMap<String, bool>,
     missing: &BTreeMap<String, Mono>,
     problem_count: usize,
     prune: &Prune,
     now: Mono,
-) -> Farewell {
+) -> PruneDecision {
     let gone: BTreeMap<_, _> = present.iter().filter(|(name, _)| !inventory.clusters.contains_key(*name)).collect();
     if gone.is_empty() {
-        return Farewell::default();
+        return PruneDecision::default();
     }
     let held = held(inventory, gone.len(), present.len(), problem_count, prune);
     if held.is_some() {
-        return Farewell { held, ..Farewell::default() };
+        return PruneDecision { held, ..PruneDecision::default() };
     }
-    let mut farewell = Farewell::default();
+    let mut farewell = PruneDecision::default();
     for (name, ready) in gone {
         let since = missing.get(name).copied().unwrap_or(now);
         let due = prune.after_ms.is_some_and(|after_ms| missing.contains_key(name) && now.since_ms(since) >= after_ms);
@@ -193,6 +193,10 @@ fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, pr
         () => None,
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{PruneDecision as Farewell, decide_pruning as farewell};
 
 #[cfg(test)]
 mod tests;

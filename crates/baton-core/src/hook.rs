@@ -9,8 +9,8 @@ pub mod text;
 pub mod variables;
 pub mod wanted;
 
-use super::recovery::{Cause, Part, Phase, Recovery};
-pub use wanted::{Event, Run, Wanted};
+use super::recovery::{Cause, FailedRole, Phase, Recovery};
+pub use wanted::{Event, HookSpec, Run};
 
 /// Header sent with HTTP requests whose target a user configured, such as HTTP hooks. Baton's own API trusts requests
 /// from the local host, so it rejects any request with this header. Otherwise a user who may edit a `MysqlCluster`
@@ -19,17 +19,17 @@ pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
 
 /// Returns the hook runs that a recovery may need, in the order of the spec.
 #[must_use]
-pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
+pub fn plan(wanted: &[HookSpec], part: FailedRole, cause: &Cause) -> Vec<Run> {
     let applies = |event: Event| match event {
-        Event::OnFailureDetection => !cause.is_forced() && !cause.hands_over(),
+        Event::OnFailureDetection => !cause.is_forced() && !cause.is_switchover(),
         // These hooks run before the recovery's record exists.
         Event::PreSwitchover => false,
-        Event::PostSwitchover => cause.hands_over(),
+        Event::PostSwitchover => cause.is_switchover(),
         // Making the current primary writable again replaces no server, so no failover hook runs.
         _ if cause.reopens() => false,
-        Event::PreFailover => !cause.hands_over(),
-        Event::PostPrimaryFailover => part == Part::Primary,
-        Event::PostIntermediateFailover => part == Part::IntermediatePrimary,
+        Event::PreFailover => !cause.is_switchover(),
+        Event::PostPrimaryFailover => part == FailedRole::Primary,
+        Event::PostIntermediateFailover => part == FailedRole::IntermediatePrimary,
         Event::PostFailover | Event::PostUnsuccessfulFailover => true,
     };
     runs(wanted, applies)
@@ -37,8 +37,8 @@ pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
 
 /// Returns one hook run for each hook and each of its events that `applies` accepts.
 #[must_use]
-pub fn runs(wanted: &[Wanted], applies: impl Fn(Event) -> bool) -> Vec<Run> {
-    let of = |hook: &Wanted| {
+pub fn runs(wanted: &[HookSpec], applies: impl Fn(Event) -> bool) -> Vec<Run> {
+    let of = |hook: &HookSpec| {
         let events = hook.on.iter().copied().filter(|event| applies(*event));
         events.map(|on| Run { hook: hook.name.clone(), on }).collect::<Vec<_>>()
     };
@@ -61,7 +61,7 @@ pub fn happened(recovery: &Recovery, event: Event) -> bool {
 /// Returns whether the hook run `runs[index]` is canceled because an earlier run that it had to wait for vetoed the
 /// operation. `ended` holds the result of each run: whether it succeeded, or `None` if it has not finished.
 #[must_use]
-pub fn moot(wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
+pub fn is_canceled(wanted: &[HookSpec], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
     // A hook that is not waited for lets the next hook start at once, unless the next hook can veto too.
     let held_by = |other: &Run| gates(wanted, other) && (gates(wanted, run) || waits(wanted, other));
@@ -69,26 +69,30 @@ pub fn moot(wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usiz
     earlier.any(|(_, ended)| *ended == Some(false))
 }
 
-fn waits(wanted: &[Wanted], run: &Run) -> bool {
+fn waits(wanted: &[HookSpec], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.waits)
 }
 
-/// Returns whether the hook run `runs[index]` should have been started by now. `ended` is as for [`moot`].
+/// Returns whether the hook run `runs[index]` should have been started by now. `ended` is as for [`is_canceled`].
 #[must_use]
-pub fn due(recovery: &Recovery, wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
+pub fn due(recovery: &Recovery, wanted: &[HookSpec], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
     let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on);
     // A hook that can veto the operation waits only for other hooks that can veto it.
     let holds = |other: &Run| waits(wanted, other) && (!gates(wanted, run) || gates(wanted, other));
     let held = earlier.any(|(other, ended)| ended.is_none() && holds(other));
-    happened(recovery, run.on) && !held && !moot(wanted, runs, ended, index)
+    happened(recovery, run.on) && !held && !is_canceled(wanted, runs, ended, index)
 }
 
 /// Returns whether the failover or switchover must wait for this hook run, because its failure is a veto.
 #[must_use]
-pub fn gates(wanted: &[Wanted], run: &Run) -> bool {
+pub fn gates(wanted: &[HookSpec], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{HookSpec as Wanted, is_canceled as moot};
 
 #[cfg(test)]
 mod tests {
@@ -109,11 +113,11 @@ mod tests {
         Event::PostSwitchover,
     ];
 
-    fn hook(name: &str, on: &[Event], aborts: bool, waits: bool) -> Wanted {
-        Wanted { name: name.to_owned(), on: on.to_vec(), aborts, waits, never: None }
+    fn hook(name: &str, on: &[Event], aborts: bool, waits: bool) -> HookSpec {
+        HookSpec { name: name.to_owned(), on: on.to_vec(), aborts, waits, never: None }
     }
 
-    fn planned(analysis: &str, part: Part) -> Vec<Event> {
+    fn planned(analysis: &str, part: FailedRole) -> Vec<Event> {
         let cause = Cause { analysis: analysis.to_owned(), server: addr("p"), reason: String::new() };
         plan(&[hook("all", &ALL, false, true)], part, &cause).into_iter().map(|run| run.on).collect()
     }
@@ -125,13 +129,13 @@ mod tests {
             PostUnsuccessfulFailover, PreFailover,
         };
         let primary = [OnFailureDetection, PreFailover, PostPrimaryFailover, PostFailover, PostUnsuccessfulFailover];
-        assert_eq!(planned("DeadPrimary", Part::Primary), primary);
-        assert_eq!(planned(FORCED, Part::Primary), primary[1..]);
+        assert_eq!(planned("DeadPrimary", FailedRole::Primary), primary);
+        assert_eq!(planned(FORCED, FailedRole::Primary), primary[1..]);
         let moved = [OnFailureDetection, PreFailover, PostIntermediateFailover, PostFailover, PostUnsuccessfulFailover];
-        assert_eq!(planned("DeadIntermediatePrimary", Part::IntermediatePrimary), moved);
+        assert_eq!(planned("DeadIntermediatePrimary", FailedRole::IntermediatePrimary), moved);
         let switched = [PostPrimaryFailover, PostFailover, PostUnsuccessfulFailover, PostSwitchover];
-        assert_eq!(planned(SWITCHOVER, Part::Primary), switched);
-        assert_eq!(planned("NoWritablePrimary", Part::Primary), [OnFailureDetection]);
+        assert_eq!(planned(SWITCHOVER, FailedRole::Primary), switched);
+        assert_eq!(planned("NoWritablePrimary", FailedRole::Primary), [OnFailureDetection]);
     }
 
     #[test]
@@ -149,7 +153,7 @@ mod tests {
     }
 
     /// Returns the names of the hooks that should be running, given the result of each run.
-    fn running(wanted: &[Wanted], ended: &[Option<bool>]) -> Vec<String> {
+    fn running(wanted: &[HookSpec], ended: &[Option<bool>]) -> Vec<String> {
         let record = recovery(7, "a", &addr("p"));
         let runs = runs(wanted, |event| event == Event::PreFailover);
         let due = |index: &usize| due(&record, wanted, &runs, ended, *index) && ended[*index].is_none();
@@ -176,7 +180,8 @@ mod tests {
         assert_eq!(running(&wanted, &[None, Some(true), None]), ["note", "again"]);
         assert_eq!(running(&wanted, &[Some(true), Some(false), None]), Vec::<String>::new());
         let runs = runs(&wanted, |event| event == Event::PreFailover);
-        let moot = |ended: &[Option<bool>]| (0..3).map(|index| moot(&wanted, &runs, ended, index)).collect::<Vec<_>>();
+        let moot =
+            |ended: &[Option<bool>]| (0..3).map(|index| is_canceled(&wanted, &runs, ended, index)).collect::<Vec<_>>();
         assert_eq!(moot(&[Some(true), Some(false), None]), [false, false, true], "the hook is not waited for");
         assert_eq!(moot(&[Some(false), Some(true), None]), [false; 3]);
     }

@@ -19,20 +19,20 @@ use self::{
     failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,
 };
-use super::step::Action;
-pub use super::step::Duty;
+pub use super::step::PlannedAction;
 use super::{
     id::ServerAddr, observation::Observation, policy::Policy, recovery::Recovery, semi_sync, snapshot::Snapshot,
+    step::Action,
 };
 
 /// Returns the actions that are due now. For each server, the most urgent action comes first.
 #[must_use]
-pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
+pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
     let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(responding) else {
         return fences(snapshot, policy, last);
     };
-    let excluded = policy.rests(primary_addr).is_some();
+    let excluded = policy.exclusion_reason(primary_addr).is_some();
     let leftover = last.filter(|_| !excluded).and_then(|last| leftover(snapshot, last, (primary_addr, primary)));
     if !primary.settings.writable() {
         let repoints = last
@@ -55,11 +55,12 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     };
     // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
     // comes back.
-    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none() || duty.action == Action::Fence;
+    let allowed =
+        |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none() || duty.action == Action::Fence;
     let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
     let mut more = semi_sync::plan(snapshot, policy).duties;
-    if policy.tends_primary() {
+    if policy.may_release_commits() {
         more.extend(admission::due(snapshot, policy, primary_addr, primary));
         more.extend(unacknowledged::due(snapshot, policy, primary_addr, primary));
     }
@@ -75,3 +76,7 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     moves.extend(due);
     moves
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PlannedAction as Duty;

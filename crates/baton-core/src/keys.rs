@@ -7,7 +7,7 @@ use super::id::ServerAddr;
 /// Returns the suffixes of a cluster's keys, each with its value. The first suffix is empty. `ips` holds the IP
 /// addresses of the primary's host. The value of `/ipv4` or `/ipv6` is empty if the host has no address of that family.
 #[must_use]
-pub fn told(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5] {
+pub fn primary_entries(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5] {
     // Use the lowest address to keep the value stable, because DNS returns multiple addresses in any order.
     let least = |of: fn(&IpAddr) -> bool| {
         let least = ips.iter().filter(|ip| of(ip)).min();
@@ -26,3 +26,7 @@ pub fn told(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5]
 pub fn parent(key: &str) -> &str {
     ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::primary_entries as told;

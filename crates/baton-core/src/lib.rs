@@ -14,6 +14,7 @@
 pub mod analysis;
 pub mod candidate;
 pub mod claim;
+mod compat;
 pub mod death;
 pub mod discovery;
 pub mod durability;

@@ -56,7 +56,7 @@ impl Membership {
 
 /// This process's knowledge of the persisted semi-sync membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Ledger {
+pub struct MembershipState {
     /// The membership as last read. It may be older than what this process wrote.
     pub read: Option<Membership>,
     /// The membership that this process wrote during its current term as leader, or found in place when it was about to
@@ -70,7 +70,7 @@ pub struct Ledger {
     pub moved: BTreeMap<String, ServerAddr>,
 }
 
-impl Ledger {
+impl MembershipState {
     /// Records the start of an action that enables semi-sync ACKs on the server.
     pub fn begins(&mut self, server: &ServerAddr) {
         self.beginning.insert(server.clone(), None);
@@ -143,6 +143,10 @@ impl Ledger {
     }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::MembershipState as Ledger;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,7 +161,7 @@ mod tests {
         let at = |name: &str| ServerAddr::new(name, 3306).unwrap();
         let mut written = membership(&["a:3306", "b:3306"]).unwrap();
         written.uuids = [(at("p"), "0".to_owned()), (at("a"), "1".to_owned()), (at("b"), "2".to_owned())].into();
-        let mut ledger = Ledger { read: Some(written), ..Ledger::default() };
+        let mut ledger = MembershipState { read: Some(written), ..MembershipState::default() };
         let mut ackers = |moved: &[(&str, &str)]| {
             ledger.moved = moved.iter().map(|(uuid, now)| ((*uuid).to_owned(), at(now))).collect();
             (ledger.ackers().into_iter().collect::<Vec<_>>(), ledger.readdressed().is_some())
@@ -179,7 +183,7 @@ mod tests {
         let uuids = [("p", "0"), ("was-p", "0"), ("a", "1"), ("was-a", "1")];
         written.uuids = uuids.map(|(name, uuid)| (at(name), uuid.to_owned())).into();
         let moved = [("0".to_owned(), at("p")), ("1".to_owned(), at("a"))].into();
-        let here = Ledger { read: Some(written), moved, ..Ledger::default() }.readdressed().unwrap();
+        let here = MembershipState { read: Some(written), moved, ..MembershipState::default() }.readdressed().unwrap();
         assert_eq!((here.source, here.ackers), (at("p"), [at("a")].into()));
         assert_eq!(here.uuids.into_keys().collect::<Vec<_>>(), [at("a"), at("p")]);
     }
@@ -187,7 +191,7 @@ mod tests {
     #[test]
     fn stale_read_is_ignored_but_a_later_change_ends_certainty() {
         let (old, new) = (membership(&["a:3306"]), membership(&["a:3306", "b:3306"]));
-        let mut ledger = Ledger { read: old.clone(), written: new.clone(), ..Ledger::default() };
+        let mut ledger = MembershipState { read: old.clone(), written: new.clone(), ..MembershipState::default() };
         ledger.renew(old.clone());
         assert_eq!((ledger.newest(), ledger.certain()), (new.as_ref(), true), "the read is older than the write");
         ledger.renew(new.clone());

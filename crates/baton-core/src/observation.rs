@@ -510,4 +510,8 @@ impl Facts {
 }
 
 /// The result of one probe.
-pub type Look = Result<Box<Observation>, Failure>;
+pub type ProbeResult = Result<Box<Observation>, Failure>;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ProbeResult as Look;

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::goal::Context;
 pub use self::reset::Kept;
 use super::{
-    housekeeping::Duty,
+    housekeeping::PlannedAction,
     id::ServerAddr,
     policy::Policy,
     recovery::{Outcome, Recovery, StepRecord},
@@ -139,7 +139,7 @@ pub struct Report {
 #[must_use]
 pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<String> {
     // The latest failover is not needed here, because it never forbids a move to the primary.
-    match foresee(server, Task::Relocate(None), snapshot, policy, None) {
+    match first_step(server, Task::Relocate(None), snapshot, policy, None) {
         Next::Do(_) | Next::Done(_) => None,
         Next::Wait(reason) | Next::Never(reason) => Some(reason),
     }
@@ -147,14 +147,20 @@ pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> O
 
 /// Returns the first step that the task would take if it were requested now. `last` is the latest failover.
 #[must_use]
-pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Next {
+pub fn first_step(
+    server: &ServerAddr,
+    task: Task,
+    snapshot: &Snapshot,
+    policy: &Policy,
+    last: Option<&Recovery>,
+) -> Next {
     let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
     let Some(primary) = snapshot.primary.as_ref().and_then(responding) else {
         return Next::Wait("the primary is unknown or does not respond".to_owned());
     };
     let topology = Topology::of(snapshot);
     let requested = Operation::new(String::new(), String::new(), server.clone(), task.clone());
-    let mut progress = Course::new(Operation { asked_ms: u64::MAX, ..requested }, snapshot.at);
+    let mut progress = OperationRun::new(Operation { asked_ms: u64::MAX, ..requested }, snapshot.at);
     let cx = Context { snapshot, topology: &topology, policy, last, primary, server };
     match cx.next(task, &mut progress).unwrap_or_else(|next| next) {
         // The primary is made writable by a recovery, so there is no action to return.
@@ -167,7 +173,7 @@ pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Po
 #[derive(Debug, Clone, PartialEq)]
 pub enum Next {
     /// Execute these actions, at most one for each server.
-    Do(Vec<Duty>),
+    Do(Vec<PlannedAction>),
     /// Wait, for the given reason.
     Wait(String),
     /// The operation is complete. The text describes any part that was left out.
@@ -178,7 +184,7 @@ pub enum Next {
 
 /// The state of one running operation.
 #[derive(Debug, Clone)]
-pub struct Course {
+pub struct OperationRun {
     operation: Operation,
     since: Mono,
     /// Time limit in milliseconds.
@@ -205,7 +211,7 @@ pub struct Course {
     written: usize,
 }
 
-impl Course {
+impl OperationRun {
     /// Starts or resumes an operation at `now`.
     #[must_use]
     pub fn new(operation: Operation, now: Mono) -> Self {
@@ -258,7 +264,7 @@ impl Course {
 
     /// Returns whether the status must be persisted before the operation may continue with the actions in `due`.
     #[must_use]
-    pub fn needs_record(&self, due: &[Duty]) -> bool {
+    pub fn needs_record(&self, due: &[PlannedAction]) -> bool {
         (self.opening || !due.is_empty()) && !self.recorded
     }
 
@@ -275,7 +281,7 @@ impl Course {
         topology: &Topology,
         policy: &Policy,
         last: Option<&Recovery>,
-    ) -> Vec<Duty> {
+    ) -> Vec<PlannedAction> {
         if self.finished() || !self.in_flight.is_empty() {
             return Vec::new();
         }
@@ -366,6 +372,10 @@ impl Course {
         }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{OperationRun as Course, first_step as foresee};
 
 #[cfg(test)]
 mod tests;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::{hook::wanted::Wanted, id::ServerAddr, network::Network, observation::Identity, version::Version};
+use super::{hook::wanted::HookSpec, id::ServerAddr, network::Network, observation::Identity, version::Version};
 
 /// The validated configuration of one cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub struct Policy {
     /// touches them.
     pub rebuilding: BTreeSet<ServerAddr>,
     /// The hooks, in the order of the spec.
-    pub hooks: Vec<Wanted>,
+    pub hooks: Vec<HookSpec>,
     /// Settings for choosing the replicas that serve reads.
     pub reading: Reading,
     /// How Baton's connections check the servers' certificates.
@@ -72,7 +72,7 @@ impl Policy {
     /// Returns the reason why a server is excluded from automatic actions: it is under maintenance or being rebuilt.
     /// Returns `None` otherwise.
     #[must_use]
-    pub fn rests(&self, addr: &ServerAddr) -> Option<&'static str> {
+    pub fn exclusion_reason(&self, addr: &ServerAddr) -> Option<&'static str> {
         match () {
             () if self.maintenance.contains(addr) => Some("the server is under maintenance"),
             () if self.rebuilding.contains(addr) => Some("the server is being rebuilt"),
@@ -95,7 +95,7 @@ impl Policy {
     /// Returns whether Baton may act to release commits that wait for semi-sync ACKs on the primary. It may not in
     /// `DetectOnly` mode, unless it manages semi-sync.
     #[must_use]
-    pub fn tends_primary(&self) -> bool {
+    pub fn may_release_commits(&self) -> bool {
         self.failover.mode == Mode::Automatic || self.semi_sync.is_some()
     }
 }

@@ -6,7 +6,7 @@ use super::{hook::Event, id::ServerAddr, recovery::CandidateRecord, status::Role
 
 /// The automatic action that Baton would take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Deed {
+pub enum PredictedAction {
     /// Promote another server in place of the dead one.
     FailsOver,
     /// Repoint the dead server's replicas to another source.
@@ -38,7 +38,7 @@ pub struct Fate {
 /// A hook that would run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Called {
+pub struct PredictedHook {
     /// Hook name.
     pub hook: String,
     /// The event that would trigger the hook.
@@ -50,13 +50,13 @@ pub struct Called {
 /// The predicted consequences if the process of one server ended now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Prognosis {
+pub struct FailurePrediction {
     /// The server that is assumed to die.
     pub server: ServerAddr,
     /// The server's role in the cluster.
     pub role: Role,
     /// The action that Baton would take.
-    pub does: Deed,
+    pub does: PredictedAction,
     /// One-word reason for the action, or for taking none.
     pub reason: String,
     /// The reason as a sentence.
@@ -72,7 +72,7 @@ pub struct Prognosis {
     /// The predicted outcome for each of the server's replicas.
     pub replicas: Vec<Fate>,
     /// Hooks that would run if all goes well, in order.
-    pub hooks: Vec<Called>,
+    pub hooks: Vec<PredictedHook>,
     /// The routing changes that would direct clients to the new primary.
     pub clients: Vec<String>,
     /// Additional remarks.
@@ -82,7 +82,7 @@ pub struct Prognosis {
 /// A response, together with the identity of the operator replica that gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Told<T> {
+pub struct OperatorResponse<T> {
     /// Pod name of the operator replica.
     pub operator: String,
     /// Version of the operator replica.
@@ -93,3 +93,9 @@ pub struct Told<T> {
     #[serde(flatten)]
     pub what: T,
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    FailurePrediction as Prognosis, OperatorResponse as Told, PredictedAction as Deed, PredictedHook as Called,
+};

@@ -51,7 +51,7 @@ pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>)
 /// Returns the servers whose quarantine state is still unknown, because this process has not compared them with the
 /// primary yet.
 #[must_use]
-pub fn unjudged(snapshot: &Snapshot) -> BTreeSet<ServerAddr> {
+pub fn not_yet_compared(snapshot: &Snapshot) -> BTreeSet<ServerAddr> {
     let others = snapshot.servers.iter().filter(|(addr, _)| snapshot.primary.as_ref() != Some(*addr));
     others.filter(|(_, state)| state.errant_since.is_none()).map(|(addr, _)| addr.clone()).collect()
 }
@@ -79,7 +79,7 @@ fn quarantined(
     let steady = closed && !unproved && (replaced.is_some() || seen.settings.super_read_only || unchanged);
     let doubt = match replaced {
         Some(record) => doubt(record, state).filter(|_| holds(Rule::Unacknowledged)),
-        None => Some(if reigned(seen, primary.last.as_ref()) { FORMER_PRIMARY } else { WRITTEN_DIRECTLY }),
+        None => Some(if was_once_primary(seen, primary.last.as_ref()) { FORMER_PRIMARY } else { WRITTEN_DIRECTLY }),
     };
     Some(Quarantined {
         server: addr.clone(),
@@ -109,7 +109,7 @@ const FORMER_PRIMARY: &str = "clients may have seen the errant transactions comm
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
 /// the primary.
 #[must_use]
-pub fn reigned(seen: &Observation, primary: Option<&Observation>) -> bool {
+pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bool {
     let began = |set: &GtidSet| !set.of_source(&seen.identity.uuid).is_empty();
     primary.is_some_and(|primary| began(&primary.executed) || began(&primary.written))
 }
@@ -151,6 +151,10 @@ fn stopped_enough(record: &Recovery) -> bool {
     let stopped: BTreeSet<_> = stopped.map(|step| &step.server).collect();
     durability.fenced_by(stopped.into_iter())
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{not_yet_compared as unjudged, was_once_primary as reigned};
 
 #[cfg(test)]
 mod tests;

@@ -20,7 +20,7 @@ const SILENT_MS: u64 = 3000;
 
 /// The inputs for choosing read replicas.
 #[derive(Debug, Clone, Copy)]
-pub struct Scene<'a> {
+pub struct ReaderInputs<'a> {
     /// The latest probe results.
     pub snapshot: &'a Snapshot,
     /// The replication topology.
@@ -33,7 +33,7 @@ pub struct Scene<'a> {
     pub moving: bool,
 }
 
-impl Scene<'_> {
+impl ReaderInputs<'_> {
     fn excluded(&self, addr: &ServerAddr) -> bool {
         let replica = matches!(self.topology.role_of(addr), Role::Replica | Role::IntermediatePrimary);
         let quarantined_server = self.quarantined.iter().any(|one| one.server == *addr);
@@ -60,7 +60,7 @@ impl Scene<'_> {
 /// Baton cannot. Returns `None` if there is no previous result and either some server has not been probed yet or no
 /// replica responds.
 #[must_use]
-pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
+pub fn readers(scene: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
     if !scene.replicas().any(|(_, state)| state.answering().is_some()) {
         return before.map(|before| before.iter().filter(|addr| !scene.excluded(addr)).cloned().collect());
     }
@@ -116,6 +116,10 @@ fn lag_s(seen: &Observation) -> Option<f64> {
     worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ReaderInputs as Scene;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,7 +133,7 @@ mod tests {
     fn read(cluster: &mut Cluster, policy: &Policy, before: &[&str]) -> Vec<String> {
         let snapshot = cluster.look();
         let (before, topology) = (before.iter().map(|name| addr(name)).collect(), Topology::of(&snapshot));
-        let scene = Scene { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
+        let scene = ReaderInputs { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
         let found = readers(&scene, Some(&before)).unwrap();
         found.iter().map(|addr| addr.host().to_owned()).collect()
     }
@@ -222,9 +226,10 @@ mod tests {
         lag(&mut cluster, "r2", None);
         let (snapshot, policy, before) = (cluster.look(), policy_with(Some(10.0), 0), [addr("r1"), addr("r2")].into());
         let topology = Topology::of(&snapshot);
-        let scene = Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
+        let scene =
+            ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
         assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
-        assert_eq!(readers(&Scene { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
+        assert_eq!(readers(&ReaderInputs { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
     }
 
     #[test]
@@ -239,7 +244,7 @@ mod tests {
             reason: String::new(),
         }];
         let topology = &Topology::of(&snapshot);
-        let scene = Scene { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
+        let scene = ReaderInputs { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
         assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
     }
 
@@ -251,13 +256,17 @@ mod tests {
         let (snapshot, policy) = (cluster.look(), policy_with(None, 1));
         let topology = Topology::of(&snapshot);
         let scene =
-            Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };
+            ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };
         assert_eq!(readers(&scene, None), None);
         cluster.server("r2").looked_at = true;
         for name in ["r1", "r2"] {
             cluster.fail(name, FailureKind::Credentials);
         }
         let snapshot = cluster.look();
-        assert_eq!(readers(&Scene { snapshot: &snapshot, ..scene }, None), None, "every replica rejects Baton's login");
+        assert_eq!(
+            readers(&ReaderInputs { snapshot: &snapshot, ..scene }, None),
+            None,
+            "every replica rejects Baton's login"
+        );
     }
 }

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::risks::Plan;
 use super::{
-    candidate::{self, Ballot, Chosen, NoCandidate},
-    durability::{Durability, vouching},
+    candidate::{self, Chosen, NoCandidate, SelectionInput},
+    durability::{Durability, trusted_replicas},
     gtid::GtidSet,
-    hook::{Event, Wanted},
+    hook::{Event, HookSpec},
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
     policy::{DataLoss, Mode, Policy},
@@ -57,8 +57,8 @@ impl Readiness {
     /// Returns the readiness after considering hooks. A mandatory `PreFailover` hook that can never run vetoes every
     /// failover.
     #[must_use]
-    pub fn refused_by(self, hooks: &[Wanted]) -> Self {
-        let refuses = |hook: &&Wanted| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
+    pub fn refused_by(self, hooks: &[HookSpec]) -> Self {
+        let refuses = |hook: &&HookSpec| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
         let never = hooks.iter().filter(refuses).find_map(|hook| Some((&hook.name, hook.never.as_ref()?)));
         let Some((name, reason)) = never.filter(|_| self.begins()) else { return self };
         Self::no(
@@ -110,7 +110,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     let durability = Durability::found(snapshot, primary);
     let old = snapshot.last(primary);
     let replicas = arrived(snapshot, primary);
-    let ballot = Ballot {
+    let ballot = SelectionInput {
         old_primary: primary,
         old_uuid: old.map(|seen| seen.identity.uuid.as_str()),
         old,
@@ -126,7 +126,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     };
     let hangs = |chosen: &Chosen| too_few(chosen, snapshot, &replicas, &durability, policy).is_some();
     let (decision, _) = candidate::decide_acked(&ballot, hangs);
-    let trusted = vouching(snapshot, replicas.keys());
+    let trusted = trusted_replicas(snapshot, replicas.keys());
     let lost: Vec<_> = replicas.keys().filter(|addr| !trusted.contains(addr)).collect();
     let fence = durability.fenced_by(trusted.iter().copied());
     let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
@@ -240,16 +240,16 @@ fn too_few(
     let have = seen.total().union(&chosen.set);
     let follows = |(addr, replica): &(&ServerAddr, &Observation)| {
         let other = **addr != chosen.server && !policy.rebuilding.contains(*addr);
-        let blank = policy.rests(addr).is_some() && replica.blank(&have);
+        let blank = policy.exclusion_reason(addr).is_some() && replica.blank(&have);
         other && !blank && candidate::cannot_follow(replica, seen, &have).is_none()
     };
     let others: BTreeMap<_, _> = replicas.iter().filter(follows).collect();
     let (must, can) = match policy.semi_sync {
         Some(spec) => {
             let spec = spec.on(seen.identity.version);
-            let fit = others
-                .into_iter()
-                .filter(|(addr, seen)| policy.rests(addr).is_none() && seen.semi_sync.replica_enabled.is_some());
+            let fit = others.into_iter().filter(|(addr, seen)| {
+                policy.exclusion_reason(addr).is_none() && seen.semi_sync.replica_enabled.is_some()
+            });
             let choice = ackers::choose((&chosen.server, seen), &fit.collect(), &durability.ackers, policy, spec);
             (spec.acks, choice.ackers.len())
         }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-pub use self::course::{Copying, Course, course};
+pub use self::course::{CloneProgress, Copying, clone_progress};
 use super::{
     gtid::GtidSet,
     id::ServerAddr,
@@ -134,7 +134,7 @@ pub struct Facts {
 
 /// The result of probing one server for a rebuild.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Seen {
+pub struct CloneProbe {
     /// The ordinary observation.
     pub look: Observation,
     /// The properties that matter for `CLONE`.
@@ -143,7 +143,7 @@ pub struct Seen {
 
 /// The inputs for a rebuild decision.
 #[derive(Debug)]
-pub struct Scene<'a> {
+pub struct DecisionInputs<'a> {
     /// The cluster's validated spec.
     pub policy: &'a Policy,
     /// The quarantined server.
@@ -163,7 +163,7 @@ pub struct Scene<'a> {
     /// The persisted semi-sync replicas.
     pub ackers: &'a BTreeSet<ServerAddr>,
     /// The result of the dedicated probe of each server in the cluster.
-    pub looks: &'a BTreeMap<ServerAddr, Result<Seen, String>>,
+    pub looks: &'a BTreeMap<ServerAddr, Result<CloneProbe, String>>,
     /// Whether `spec.tls` requires verifying server certificates.
     pub verify: bool,
 }
@@ -192,8 +192,8 @@ const RECIPIENT_RIGHTS: [&str; 3] = ["CLONE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "C
 ///
 /// # Errors
 /// [`Refusal`] with the first precondition that fails.
-pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
-    wanted(inputs)?;
+pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
+    check_eligibility(inputs)?;
     let (primary_addr, primary) = primary(inputs)?;
     let entry = inputs.one;
     let recipient = probe_of(inputs, &entry.server)?;
@@ -238,7 +238,7 @@ pub fn plan(inputs: &Scene<'_>) -> Result<Plan, Refusal> {
 ///
 /// # Errors
 /// [`Refusal::Waits`] with the first precondition that fails.
-pub fn wanted(inputs: &Scene<'_>) -> Result<(), Refusal> {
+pub fn check_eligibility(inputs: &DecisionInputs<'_>) -> Result<(), Refusal> {
     let (policy, entry, server) = (inputs.policy, inputs.one, &inputs.one.server);
     let reason = match () {
         () if !policy.failover.rebuild => "spec.failover.rebuild is Never".to_owned(),
@@ -275,7 +275,7 @@ pub fn wanted(inputs: &Scene<'_>) -> Result<(), Refusal> {
     Err(Refusal::Waits(reason))
 }
 
-fn probe_of<'a>(inputs: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal> {
+fn probe_of<'a>(inputs: &DecisionInputs<'a>, addr: &ServerAddr) -> Result<&'a CloneProbe, Refusal> {
     match inputs.looks.get(addr) {
         Some(Ok(seen)) => Ok(seen),
         Some(Err(reason)) => Err(waits(format!("failed to probe {addr}: {reason}"))),
@@ -284,7 +284,7 @@ fn probe_of<'a>(inputs: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refus
 }
 
 /// Returns the primary, provided that it provably accepts and can commit writes.
-fn primary<'a>(inputs: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal> {
+fn primary<'a>(inputs: &DecisionInputs<'a>) -> Result<(&'a ServerAddr, &'a CloneProbe), Refusal> {
     let Some((addr, writable)) = inputs.primary else { return Err(waits("the primary is unknown")) };
     if *addr == inputs.one.server {
         return Err(waits(format!("{addr} is the primary, which is never rebuilt")));
@@ -315,7 +315,7 @@ const CLEAN_SHUTDOWN: &str =
 
 /// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
 /// checks that its version is unchanged and its binary log is unfiltered.
-fn check_read_only(inputs: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
+fn check_read_only(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Result<(), Refusal> {
     let (server, probe) = (&inputs.one.server, &recipient.look);
     let commits_wait = probe.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
     let applies = probe.channels.iter().any(|channel| channel.applier_running);
@@ -338,7 +338,7 @@ fn check_read_only(inputs: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> 
 
 /// Checks that the recipient is the server that the failover replaced, has no replicas, and is not known under a second
 /// address. Returns the new primary's GTID set at its promotion.
-fn check_identity<'a>(inputs: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusal> {
+fn check_identity<'a>(inputs: &DecisionInputs<'a>, recipient: &CloneProbe) -> Result<&'a GtidSet, Refusal> {
     let (server, uuid) = (&inputs.one.server, &recipient.look.identity.uuid);
     let replaced = inputs.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
     let Some((_, promoted)) = replaced else {
@@ -364,7 +364,7 @@ fn check_identity<'a>(inputs: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSe
 
 /// Checks that the recipient's relay log, which a clone also discards, has no transaction beyond those executed on the
 /// recipient or the primary.
-fn check_relay_log(recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
+fn check_relay_log(recipient: &CloneProbe, primary: &CloneProbe) -> Result<(), Refusal> {
     let known = recipient.look.executed.union(&primary.look.executed);
     let lost = recipient.look.channels.iter().any(|channel| !known.contains(&channel.received));
     if lost { Err(waits("the old primary's relay log has transactions that the primary lacks")) } else { Ok(()) }
@@ -399,6 +399,13 @@ fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached:
     };
     Err(Refusal::Unfit(format!("Baton's account lacks privileges on {addr}; {how}")))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    CloneProbe as Seen, CloneProgress as Course, DecisionInputs as Scene, check_eligibility as wanted,
+    clone_progress as course,
+};
 
 #[cfg(test)]
 mod tests;

@@ -99,7 +99,7 @@ pub const SWITCHOVER: &str = "Switchover";
 
 /// Role of the failed server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Part {
+pub enum FailedRole {
     /// The primary. Another server is promoted in a new epoch.
     #[default]
     Primary,
@@ -134,7 +134,7 @@ impl Cause {
     /// Checks whether this is a switchover. The old primary is healthy, and remains the primary if the switchover is
     /// aborted.
     #[must_use]
-    pub fn hands_over(&self) -> bool {
+    pub fn is_switchover(&self) -> bool {
         self.kind() == RecoveryKind::Switchover
     }
 
@@ -147,7 +147,7 @@ impl Cause {
     /// Checks whether the old primary may be alive (forced failover, switchover or stalled commits), so that it must be
     /// fenced first.
     #[must_use]
-    pub fn spares_the_living(&self) -> bool {
+    pub fn old_primary_may_be_alive(&self) -> bool {
         matches!(self.kind(), RecoveryKind::Forced | RecoveryKind::Switchover | RecoveryKind::Stalled)
     }
 }
@@ -268,7 +268,7 @@ pub struct JobRecord {
 /// A reservation of an unfinished record for a Job: the record was handed off to the Job, or the Job has claimed it.
 /// The leader does not resume the recovery meanwhile.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hold {
+pub struct JobReservation {
     /// Resource version of the record that shows the reservation.
     pub version: String,
     /// Time after which the leader takes over if the record still has this version, in milliseconds.
@@ -283,7 +283,7 @@ pub struct Recovery {
     /// Name of the `MysqlFailover` that stores it.
     pub record: String,
     /// Role of the failed server.
-    pub part: Part,
+    pub part: FailedRole,
     /// Progress of the recovery.
     pub phase: Phase,
     /// Epoch that the recovery starts. For an intermediate primary, the current epoch.
@@ -409,6 +409,10 @@ impl Recovery {
         }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{FailedRole as Part, JobReservation as Hold};
 
 #[cfg(test)]
 mod tests {

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::targets::Context;
 pub use self::{
     follow::{Obstacle, obstacle},
-    steps::{only_channel, silenced, toward},
+    steps::{only_channel, toward, without_acks},
 };
 use super::{
     analysis::{Act, Analysis, Code},
@@ -190,7 +190,7 @@ impl<'a> Planner<'a> {
         for (addr, fate) in &mut plan.orphans {
             let (Fate::Moves(source), Some(seen)) = (&*fate, cx.answering(addr)) else { continue };
             match toward(seen, source) {
-                Ok((action, reason)) => plan.due.push((addr.clone(), silenced(action, cx.policy), reason)),
+                Ok((action, reason)) => plan.due.push((addr.clone(), without_acks(action, cx.policy), reason)),
                 Err(reason) => *fate = Fate::Lost(reason),
             }
         }
@@ -246,7 +246,7 @@ impl<'a> Planner<'a> {
         let Some(seen) = self.cx.answering(addr) else {
             return Some(Fate::Absent("the server does not respond".to_owned()));
         };
-        if let Some(reason) = self.cx.policy.rests(addr) {
+        if let Some(reason) = self.cx.policy.exclusion_reason(addr) {
             return Some(Fate::Absent(reason.to_owned()));
         }
         if let Err(reason) = only_channel(seen) {
@@ -345,6 +345,10 @@ impl<'a> Planner<'a> {
         !refused && pair.is_some_and(open)
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::without_acks as silenced;
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{
     analysis::{Analysis, Code, Evidence},
-    durability::{Durability, vouching},
+    durability::{Durability, trusted_replicas},
     id::ServerAddr,
     membership::Membership,
     observation::{Channel, GtidMode, Observation, Receiver},
@@ -164,7 +164,7 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         answering.insert(addr, other);
     }
     let durability = Durability::found(snapshot, primary);
-    let quorum = vouching(snapshot, answering.keys().copied());
+    let quorum = trusted_replicas(snapshot, answering.keys().copied());
     let enough = durability.lossless && durability.fenced_by(quorum.into_iter());
     if !silent.is_empty() && !enough {
         return Err(format!(
@@ -211,7 +211,7 @@ fn check_commits_can_complete(
     durability: &Durability,
     answering: &BTreeMap<&ServerAddr, &Observation>,
 ) -> Result<(), String> {
-    let kept = kept(snapshot, policy, primary);
+    let kept = persisted_membership(snapshot, policy, primary);
     let persisted = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_some() && durability.wait_count == 0);
     if let Some(other) = persisted.filter(|_| kept.is_none()) {
         return Err(format!(
@@ -247,13 +247,17 @@ fn check_commits_can_complete(
 /// Returns the persisted semi-sync membership of `primary`, if Baton manages semi-sync. The ACK count is the higher of
 /// the persisted and the configured one, or 1 if the server supports no other.
 #[must_use]
-pub fn kept(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
+pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
     let spec = policy.semi_sync?;
     let persisted = snapshot.ledger.newest().filter(|known| known.source == *primary)?;
     let counts = snapshot.last(primary).is_none_or(|probe| probe.identity.version.has_semi_sync_count());
     let acks = if counts { persisted.acks.max(spec.acks) } else { 1 };
     Some(Membership { acks, ..persisted.clone() })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::persisted_membership as kept;
 
 #[cfg(test)]
 mod tests {

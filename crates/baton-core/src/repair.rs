@@ -10,7 +10,7 @@ pub mod attempts;
 use std::collections::BTreeMap;
 
 use super::{
-    housekeeping::Duty,
+    housekeeping::PlannedAction,
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
     policy::Policy,
@@ -27,7 +27,7 @@ use super::{
 #[derive(Debug, Clone, Default)]
 pub struct Repairs {
     /// Due actions, at most one for each server.
-    pub due: Vec<Duty>,
+    pub due: Vec<PlannedAction>,
     /// For each server that cannot be repaired, the reason.
     pub reasons: BTreeMap<ServerAddr, String>,
 }
@@ -44,11 +44,11 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
     for (addr, state) in &snapshot.servers {
         let Some(seen) = state.answering().filter(|seen| !seen.channels.is_empty()) else { continue };
         let old = last.is_some_and(|record| record.phase.promoted() && record.old_primary == *addr);
-        if addr == primary.0 || old || policy.rests(addr).is_some() || errant(state, primary.1) {
+        if addr == primary.0 || old || policy.exclusion_reason(addr).is_some() || errant(state, primary.1) {
             continue;
         }
         match (Case { snapshot, topology, addr, state, seen, primary }).repair() {
-            Ok(Some((action, reason))) => repairs.due.push(Duty { server: addr.clone(), action, reason }),
+            Ok(Some((action, reason))) => repairs.due.push(PlannedAction { server: addr.clone(), action, reason }),
             Ok(None) => {}
             Err(reason) => {
                 repairs.reasons.insert(addr.clone(), format!("not repaired automatically: {reason}"));

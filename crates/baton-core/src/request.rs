@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     analysis::{Act, Analysis, analyse},
-    candidate::{self, Ballot, NoCandidate},
-    durability::{Durability, vouching},
+    candidate::{self, NoCandidate, SelectionInput},
+    durability::{Durability, trusted_replicas},
     id::ServerAddr,
     observation::{Observation, Receiver},
     policy::Policy,
     recovery::Verdict,
     snapshot::{Reach, ServerState, Snapshot},
-    switchover::{self, Checked, Wish},
+    switchover::{self, Checked, SwitchoverOptions},
 };
 
 /// Maximum wait for probes to show whether an unresponsive primary is dead, in milliseconds.
@@ -46,7 +46,7 @@ pub struct Request {
     /// The name and message of a check that the request fails regardless of the servers' state.
     pub problem: Option<(&'static str, String)>,
     /// The switchover options, or `None` for a failover.
-    pub switchover: Option<Wish>,
+    pub switchover: Option<SwitchoverOptions>,
 }
 
 /// The decision about a request.
@@ -196,7 +196,7 @@ fn evaluate(
         return if open_ms < REFUSAL_DELAY_MS { Answer::Wait } else { Answer::Refuse(reason) };
     }
     let answering = snapshot.replicas_of(&old).into_iter().filter(|(_, state)| state.answering().is_some());
-    let quorum = durability.fenced_by(vouching(snapshot, answering.map(|(addr, _)| addr)).into_iter());
+    let quorum = durability.fenced_by(trusted_replicas(snapshot, answering.map(|(addr, _)| addr)).into_iter());
     if responds || (dead && quorum) || (durability.lossless && quorum) {
         return Answer::Begin { old_primary: old, dead };
     }
@@ -221,7 +221,7 @@ fn no_candidate(
     let members = snapshot.replicas_of(old);
     let replicas: BTreeMap<ServerAddr, Observation> =
         members.iter().filter_map(|(addr, state)| Some(((*addr).clone(), state.answering()?.clone()))).collect();
-    let decision = candidate::decide(&Ballot {
+    let decision = candidate::decide(&SelectionInput {
         old_primary: old,
         old_uuid: snapshot.last(old).map(|seen| seen.identity.uuid.as_str()),
         old: snapshot.last(old),

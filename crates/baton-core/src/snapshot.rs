@@ -20,12 +20,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use self::stall::Stall;
-use self::{awaited::Awaited, forgot::Forgot, hearing::Hearing, scope::Scope, workload::Workload};
+use self::{awaited::Awaited, forgot::LostTransactions, hearing::SourceContact, scope::Scope, workload::Workload};
 use super::{
     gtid::GtidSet,
     id::ServerAddr,
-    membership::Ledger,
-    observation::{Channel, Failure, FailureKind, Look, Observation, Receiver, SemiSyncSource},
+    membership::MembershipState,
+    observation::{Channel, Failure, FailureKind, Observation, ProbeResult, Receiver, SemiSyncSource},
     time::Mono,
     version::Flavor,
 };
@@ -51,7 +51,7 @@ pub struct ServerState {
     /// connection.
     pub heard_at: Option<Mono>,
     /// The history of each channel's contact with its source, by channel name.
-    pub hearing: BTreeMap<String, Hearing>,
+    pub hearing: BTreeMap<String, SourceContact>,
     /// Start of the current series of probes without a sign of life. An error that only a running server can return
     /// ends the series.
     pub mute_since: Option<Mono>,
@@ -82,7 +82,7 @@ pub struct ServerState {
     /// Semi-sync replicas that were connected before this server's outage and may still reconnect.
     pub awaited: Awaited,
     /// Set if the server lost transactions that it may have acknowledged, and has not caught up yet.
-    pub forgot: Option<Forgot>,
+    pub forgot: Option<LostTransactions>,
     /// Discovery added the address only because a client at that host reads a binary log.
     #[serde(default)]
     pub listed: bool,
@@ -129,10 +129,10 @@ impl ServerState {
 
     /// Applies one probe result. A result is ignored if it ended or began before the latest known one. The probe that
     /// follows an action can overtake a periodic probe, which then shows the state from before the action.
-    pub fn apply(&mut self, probe: Look) {
+    pub fn apply(&mut self, probe: ProbeResult) {
         let at = probe.as_ref().map_or_else(|failure| failure.at, |seen| seen.at);
         let overtaken = |seen: &Observation| self.last.as_ref().is_some_and(|last| seen.began() < last.began());
-        if self.looked_at() > Some(at) || probe.as_ref().is_ok_and(|seen| overtaken(seen)) {
+        if self.probed_at() > Some(at) || probe.as_ref().is_ok_and(|seen| overtaken(seen)) {
             return;
         }
         match probe {
@@ -141,14 +141,14 @@ impl ServerState {
                 if self.last.as_ref().is_none_or(|last| shows_contact(last, &observation)) {
                     self.heard_at = Some(observation.at);
                 }
-                self.hearing = Hearing::all(&self.hearing, self.last.as_ref(), &observation);
+                self.hearing = SourceContact::all(&self.hearing, self.last.as_ref(), &observation);
                 let closed = !observation.settings.writable();
                 self.closed_since = closed.then(|| self.closed_since(&observation));
                 self.opened_with = self.opened_with(closed, returned);
                 self.awaited.fold(self.last.as_ref(), &observation, returned);
                 self.stuck_since = self.stuck_with(&observation);
                 self.stall = Stall::fold(self.stall, self.last.as_ref(), &observation);
-                self.forgot = Forgot::fold(self.forgot.take(), self.last.as_ref(), &observation, returned);
+                self.forgot = LostTransactions::fold(self.forgot.take(), self.last.as_ref(), &observation, returned);
                 self.proved_alive(observation.at);
                 self.last = Some(*observation);
                 self.failure = None;
@@ -215,7 +215,7 @@ impl ServerState {
 
     /// Returns the end time of the latest probe, whether it succeeded or failed.
     #[must_use]
-    pub fn looked_at(&self) -> Option<Mono> {
+    pub fn probed_at(&self) -> Option<Mono> {
         let failed = self.failure.as_ref().map(|failure| failure.at);
         failed.max(self.last.as_ref().map(|seen| seen.at))
     }
@@ -279,7 +279,7 @@ pub struct Snapshot {
     /// own process.
     pub watching_since: Mono,
     /// The persisted semi-sync membership.
-    pub ledger: Ledger,
+    pub ledger: MembershipState,
     /// The boundary of the cluster. It has been applied to all stored observations.
     #[serde(default)]
     pub scope: Scope,
@@ -290,7 +290,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Applies one probe result. A result for a server that is not a member is ignored.
-    pub fn apply(&mut self, addr: &ServerAddr, mut probe: Look) {
+    pub fn apply(&mut self, addr: &ServerAddr, mut probe: ProbeResult) {
         if let Ok(seen) = &mut probe {
             self.scope.apply(addr, seen);
         }

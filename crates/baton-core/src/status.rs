@@ -120,7 +120,7 @@ pub struct Quarantined {
 
 /// The status, reason and message of a Kubernetes condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct ConditionValue {
     /// True, false, or `None` for unknown.
     pub value: Option<bool>,
     /// Machine-readable reason.
@@ -129,7 +129,7 @@ pub struct Answer {
     pub message: String,
 }
 
-impl Answer {
+impl ConditionValue {
     /// Creates the value of a condition.
     #[must_use]
     pub fn new(value: Option<bool>, reason: &'static str, message: impl Into<String>) -> Self {
@@ -173,23 +173,23 @@ pub struct ClusterView {
     /// The diagnosed problems, most urgent first.
     pub analyses: Vec<AnalysisView>,
     /// Parts of the spec that probably do not have their intended effect, the most important first.
-    pub warnings: Vec<Answer>,
+    pub warnings: Vec<ConditionValue>,
     /// The failure that would trigger a failover now if the user's settings or the cooldown did not block it.
     pub held_back: Option<AnalysisView>,
     /// The predicted result of a failover that starts now.
     pub readiness: Readiness,
     /// Condition: the primary accepts writes.
-    pub writable: Answer,
+    pub writable: ConditionValue,
     /// Condition: every replica replicates.
-    pub replicating: Answer,
+    pub replicating: ConditionValue,
     /// Condition: the failures that a confirmed commit survives.
-    pub durable: Answer,
+    pub durable: ConditionValue,
     /// Condition: the cluster is healthy.
-    pub ready: Answer,
+    pub ready: ConditionValue,
     /// Condition: automatic actions are paused.
-    pub paused: Answer,
+    pub paused: ConditionValue,
     /// Condition: Baton's connections are encrypted, and the servers' certificates are verified.
-    pub tls_verified: Answer,
+    pub tls_verified: ConditionValue,
     /// Epoch of the running recovery, if any.
     pub recovering: Option<Epoch>,
     /// The routing target for writes, or `None` if no server should receive writes.
@@ -197,3 +197,7 @@ pub struct ClusterView {
     /// Replicas that clients may read from, or `None` if that is not known yet.
     pub readers: Option<BTreeSet<ServerAddr>>,
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ConditionValue as Answer;

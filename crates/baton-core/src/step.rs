@@ -230,7 +230,7 @@ impl Action {
 
 /// A planned action on a server, with its reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Duty {
+pub struct PlannedAction {
     /// The target server.
     pub server: ServerAddr,
     /// The action to execute.
@@ -287,3 +287,7 @@ impl ActionError {
         matches!(self, Self::Contact { failure, .. } if failure.kind == FailureKind::Refused)
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PlannedAction as Duty;

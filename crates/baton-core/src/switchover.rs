@@ -33,7 +33,7 @@ const REPLICATES: &str = "TargetReplicates";
 
 /// Options of a switchover request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wish {
+pub struct SwitchoverOptions {
     /// Whether to run only the checks.
     pub dry_run: bool,
     /// Maximum time for which writes may be blocked, in milliseconds.
@@ -310,7 +310,7 @@ fn enough_semi_sync_replicas(
     let durability = Durability::found(snapshot, from);
     let can = |(addr, seen): &(&ServerAddr, &Observation)| {
         let follows = cannot_follow(seen, next, &next.total().union(&seen.total())).is_none();
-        *addr != to && policy.rests(addr).is_none() && seen.semi_sync.replica_enabled.is_some() && follows
+        *addr != to && policy.exclusion_reason(addr).is_none() && seen.semi_sync.replica_enabled.is_some() && follows
     };
     let replicas = snapshot.replicas_of(from).into_iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let others: BTreeMap<_, _> = replicas.filter(can).collect();
@@ -332,3 +332,7 @@ fn enough_semi_sync_replicas(
         _ => Ok(format!("enough replicas can send semi-sync ACKs (required: {needed}, available: {able})")),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SwitchoverOptions as Wish;

@@ -47,12 +47,12 @@ pub struct Failing<'a> {
     /// The failing primary.
     pub server: &'a ServerAddr,
     /// The symptom of the failure.
-    pub sign: Sign,
+    pub sign: Symptom,
 }
 
 /// The symptom of a primary's failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sign {
+pub enum Symptom {
     /// The host refuses connections, so the server process is gone.
     Gone,
     /// The primary responds neither to Baton nor to its replicas.
@@ -61,7 +61,7 @@ pub enum Sign {
     Stalled,
 }
 
-impl Sign {
+impl Symptom {
     /// Returns the symptom that counts as a different failure after the recovery `last`, with its description: no
     /// response after a stall, or a stall after any other failure. Returns `None` after a forced failover, because the
     /// user may have reacted to either symptom.
@@ -102,8 +102,9 @@ pub fn blocked(
     let within_budget = recent.len() < BUDGET || !holds(Rule::FailoverBudget);
     // A different symptom is accepted only after a single recent failover, so the causes of older ones do not matter.
     let only = last.filter(|last| recent.len() == 1 && last.record == newest.name);
-    let other = only.and_then(Sign::after);
-    let proven = |sign: Sign| within_budget && (sign == Sign::Gone || other.is_some_and(|(other, _)| sign == other));
+    let other = only.and_then(Symptom::after);
+    let proven =
+        |sign: Symptom| within_budget && (sign == Symptom::Gone || other.is_some_and(|(other, _)| sign == other));
     if failing.is_some_and(|failing| proven(failing.sign) && newest.made.as_ref() == Some(failing.server)) {
         return None;
     }
@@ -120,6 +121,10 @@ pub fn blocked(
     }
     Some(message)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::Symptom as Sign;
 
 #[cfg(test)]
 mod tests {
@@ -164,7 +169,7 @@ mod tests {
         let (new, other) = (addr("r1"), addr("r2"));
         let mut history = vec![past(Phase::Succeeded, 1000, false)];
         let blocks = |history: &[Past], server, gone| {
-            let sign = if gone { Sign::Gone } else { Sign::Silent };
+            let sign = if gone { Symptom::Gone } else { Symptom::Silent };
             blocked(history, None, HOUR, Some(Failing { server, sign })).is_some()
         };
         assert!(!blocks(&history, &new, true));
@@ -181,7 +186,7 @@ mod tests {
 
     /// Returns the reason why the cooldown blocks a failover of `server`, after a recovery for `analysis` promoted
     /// `r1`.
-    fn after(analysis: &str, past: &[Past], server: &str, sign: Sign) -> Option<String> {
+    fn after(analysis: &str, past: &[Past], server: &str, sign: Symptom) -> Option<String> {
         let mut last = recovery(7, "baton-0", &addr("p"));
         (last.record, last.cause.analysis) = (past[0].name.clone(), analysis.to_owned());
         blocked(past, Some(&last), HOUR, Some(Failing { server: &addr(server), sign }))
@@ -192,22 +197,22 @@ mod tests {
         let (dead, stalled) = (Code::DeadPrimary.name(), Code::StalledPrimary.name());
         let once = [past(Phase::Succeeded, 1000, false)];
         for (analysis, sign, replaced) in [
-            (dead, Sign::Stalled, true),
-            (dead, Sign::Silent, false),
-            (dead, Sign::Gone, true),
-            (Code::DeadPrimaryAndSomeReplicas.name(), Sign::Stalled, true),
-            (stalled, Sign::Stalled, false),
-            (stalled, Sign::Silent, true),
-            (stalled, Sign::Gone, true),
-            (FORCED, Sign::Stalled, false),
-            (FORCED, Sign::Silent, false),
-            (FORCED, Sign::Gone, true),
+            (dead, Symptom::Stalled, true),
+            (dead, Symptom::Silent, false),
+            (dead, Symptom::Gone, true),
+            (Code::DeadPrimaryAndSomeReplicas.name(), Symptom::Stalled, true),
+            (stalled, Symptom::Stalled, false),
+            (stalled, Symptom::Silent, true),
+            (stalled, Symptom::Gone, true),
+            (FORCED, Symptom::Stalled, false),
+            (FORCED, Symptom::Silent, false),
+            (FORCED, Symptom::Gone, true),
         ] {
             assert_eq!(after(analysis, &once, "r1", sign).is_none(), replaced, "{sign:?} after {analysis}");
             let other = after(analysis, &once, "r2", sign);
             assert!(other.is_some(), "{sign:?} after {analysis}: the failover promoted a different server");
         }
-        let message = |analysis| after(analysis, &once, "r2", Sign::Gone).unwrap_or_default();
+        let message = |analysis| after(analysis, &once, "r2", Symptom::Gone).unwrap_or_default();
         assert!(message(dead).ends_with("process has exited or its commits hang"), "{}", message(dead));
         assert!(
             message(stalled).ends_with("process has exited or it stops responding to both Baton and its replicas"),
@@ -218,19 +223,19 @@ mod tests {
         // A stall, a death and another stall count as a repeat of the same failure.
         let earlier = Past { name: "shop-6".to_owned(), ..past(Phase::Succeeded, 60_000, false) };
         let twice = [once[0].clone(), earlier.clone()];
-        assert!(after(dead, &twice, "r1", Sign::Stalled).is_some());
-        assert!(after(dead, &twice, "r1", Sign::Gone).is_none(), "the budget is not spent");
+        assert!(after(dead, &twice, "r1", Symptom::Stalled).is_some());
+        assert!(after(dead, &twice, "r1", Symptom::Gone).is_none(), "the budget is not spent");
         let noted = [once[0].clone(), Past { acknowledged: true, ..earlier.clone() }];
-        assert!(after(dead, &noted, "r1", Sign::Stalled).is_none(), "a user has acknowledged the first failover");
+        assert!(after(dead, &noted, "r1", Symptom::Stalled).is_none(), "a user has acknowledged the first failover");
         let thrice = [once[0].clone(), earlier.clone(), earlier];
-        assert!(after(dead, &thrice, "r1", Sign::Gone).is_some(), "it is");
+        assert!(after(dead, &thrice, "r1", Symptom::Gone).is_some(), "it is");
     }
 
     #[test]
     fn different_symptom_counts_only_if_the_last_failovers_cause_is_known() {
         let once = [past(Phase::Succeeded, 1000, false)];
         let other = recovery(6, "baton-0", &addr("p"));
-        let failing = Failing { server: &addr("r1"), sign: Sign::Stalled };
+        let failing = Failing { server: &addr("r1"), sign: Symptom::Stalled };
         assert!(blocked(&once, Some(&other), HOUR, Some(failing)).is_some());
     }
 }

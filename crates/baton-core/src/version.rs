@@ -112,14 +112,14 @@ impl Version {
 
     /// Whether `replication_applier_status_by_worker` shows the transaction being applied (8.0.1; MariaDB lacks it).
     #[must_use]
-    pub fn tells_what_is_applied(&self) -> bool {
+    pub fn shows_applying_transaction(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
     /// Whether `performance_schema` has `variables_info`, `persisted_variables` and error counts by error number
     /// (8.0.1).
     #[must_use]
-    pub fn tells_sources_of_settings(&self) -> bool {
+    pub fn has_variables_info(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 

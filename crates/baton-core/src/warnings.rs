@@ -4,7 +4,7 @@
 use super::{
     analysis::{Analysis, Code},
     policy::Policy,
-    status::Answer,
+    status::ConditionValue,
 };
 
 /// The port that the API server fills in for an entry of `spec.servers` without one.
@@ -13,23 +13,23 @@ const DEFAULT_PORT: u16 = 3306;
 const SERVERS_MAX: usize = 8;
 
 /// Returns all warnings, the most important first.
-pub fn warnings(policy: &Policy, analyses: &[Analysis]) -> Vec<Answer> {
+pub fn warnings(policy: &Policy, analyses: &[Analysis]) -> Vec<ConditionValue> {
     [failed_queries(analyses), port(policy)].into_iter().flatten().collect()
 }
 
 /// Describes the first server with failing queries. The others usually fail in the same way, and have analyses of their
 /// own.
-fn failed_queries(analyses: &[Analysis]) -> Option<Answer> {
+fn failed_queries(analyses: &[Analysis]) -> Option<ConditionValue> {
     let mut failed = analyses.iter().filter(|analysis| analysis.code == Code::QueryFailed);
     let first = failed.next()?;
     let errors: Vec<_> = first.evidence.iter().map(|evidence| evidence.saw.as_str()).collect();
     let others = if failed.next().is_some() { "; see status.analyses for the other servers" } else { "" };
-    Some(Answer::new(Some(true), "QueryFailed", format!("{} {}{others}", first.server, errors.join("; "))))
+    Some(ConditionValue::new(Some(true), "QueryFailed", format!("{} {}{others}", first.server, errors.join("; "))))
 }
 
 /// The API server applies the default before Baton reads the object, so an explicit 3306 cannot be distinguished from a
 /// missing port.
-fn port(policy: &Policy) -> Option<Answer> {
+fn port(policy: &Policy) -> Option<ConditionValue> {
     let port = policy.discovery.port;
     let listed = policy.servers.iter().filter(|(addr, facts)| !facts.pod && addr.port() == DEFAULT_PORT);
     let listed: Vec<_> = listed.take(SERVERS_MAX).map(|(addr, _)| addr.to_string()).collect();
@@ -39,7 +39,7 @@ fn port(policy: &Policy) -> Option<Answer> {
              if MySQL listens on {port} there, set port: {port} in each entry of spec.servers",
             listed.join(", ")
         );
-        Answer::new(Some(true), "PortNotApplied", message)
+        ConditionValue::new(Some(true), "PortNotApplied", message)
     })
 }
 

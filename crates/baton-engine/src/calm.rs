@@ -7,7 +7,7 @@
 
 use baton_core::{
     analysis::Analysis,
-    observation::{Channel, Commits, Holder, Look, Observation, SemiSync, SemiSyncSource},
+    observation::{Channel, Commits, Holder, Observation, ProbeResult, SemiSync, SemiSyncSource},
     snapshot::{Reach, ServerState, Snapshot},
     time::Mono,
 };
@@ -91,7 +91,7 @@ impl PassScheduler {
 
 /// Checks whether a probe result differs from the server's previous one. Transaction progress and heartbeats are
 /// ignored, because they change constantly in a healthy cluster.
-pub(super) fn shows_change(state: Option<&ServerState>, probe: &Look) -> bool {
+pub(super) fn shows_change(state: Option<&ServerState>, probe: &ProbeResult) -> bool {
     let Some(state) = state else { return false };
     match (state.answering(), probe) {
         (Some(before), Ok(now)) => !same(before, now),
@@ -289,7 +289,7 @@ mod tests {
             assert!(changes_after(&mut cluster, change), "{number}");
         }
         let state = cluster.look().servers[&addr("r1")].clone();
-        let failure = Failure { at: state.looked_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
+        let failure = Failure { at: state.probed_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
         assert!(shows_change(Some(&state), &Err(failure.clone())));
         let mut failing = state.clone();
         failing.apply(Err(failure));

@@ -8,14 +8,14 @@ use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    ports::World,
+    ports::ClusterPorts,
     recover::{NotLeading, Runner},
-    watching::{self, Watching},
+    watching::{self, ClusterProbeSchedule},
 };
 use baton_core::{
     discovery,
     id::ServerAddr,
-    observation::Look,
+    observation::ProbeResult,
     policy::Policy,
     recovery::{
         Recovery,
@@ -30,30 +30,30 @@ const FIRST_PROBE_MS: u64 = 2000;
 const TICK_MS: u64 = 10;
 
 /// Executor of one recovery in a Job.
-pub struct Carrier<W> {
+pub struct JobExecutor<W> {
     world: Arc<W>,
     policy: Policy,
     executor: String,
-    probes: mpsc::Receiver<(ServerAddr, Look)>,
-    watching: watch::Sender<Watching>,
+    probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    watching: watch::Sender<ClusterProbeSchedule>,
     snapshot: Snapshot,
 }
 
-impl<W> std::fmt::Debug for Carrier<W> {
+impl<W> std::fmt::Debug for JobExecutor<W> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Carrier").field("executor", &self.executor).finish_non_exhaustive()
     }
 }
 
-impl<W: World> Carrier<W> {
+impl<W: ClusterPorts> JobExecutor<W> {
     /// Creates an executor without any probe results. The executor publishes its probe schedule on `watching` and
     /// receives the results on `probes`.
     pub fn new(
         world: Arc<W>,
         policy: Policy,
         executor: &str,
-        probes: mpsc::Receiver<(ServerAddr, Look)>,
-        watching: watch::Sender<Watching>,
+        probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+        watching: watch::Sender<ClusterProbeSchedule>,
     ) -> Self {
         let now = world.now();
         let mut snapshot = Snapshot { at: now, watching_since: now, ..Snapshot::default() };
@@ -73,7 +73,7 @@ impl<W: World> Carrier<W> {
     }
 
     fn publish_schedule(&self) {
-        let wanted = watching::watching(&self.snapshot, &self.policy, true);
+        let wanted = watching::probe_schedule(&self.snapshot, &self.policy, true);
         self.watching.send_if_modified(|old| {
             let changed = *old != wanted;
             old.clone_from(&wanted);
@@ -130,7 +130,7 @@ impl<W: World> Carrier<W> {
     ///
     /// # Errors
     /// [`NotLeading`] if the executor lease has ended. The next executor resumes the recovery.
-    pub async fn carry(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
+    pub async fn execute(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
         self.snapshot.primary = record.new_primary.clone().or_else(|| Some(record.old_primary.clone()));
         let claimed = self.world.now();
         self.probe_all(&record).await;
@@ -150,7 +150,7 @@ impl<W: World> Carrier<W> {
                 Some((addr, mut probe)) = self.probes.recv() => {
                     if let Ok(seen) = &mut probe {
                         self.snapshot.scope.apply(&addr, seen);
-                        runner.looked(&addr, seen)?;
+                        runner.feed_probe(&addr, seen)?;
                     }
                     self.snapshot.apply(&addr, probe);
                     self.discover();
@@ -163,3 +163,7 @@ impl<W: World> Carrier<W> {
         Ok(runner.record().clone())
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::JobExecutor as Carrier;

@@ -38,15 +38,15 @@ use super::{
     calm::{GAP_MS, PassScheduler, all_servers_down, shows_change},
     decide::{self, Decision, Next},
     facts::{Desired, Facts, History, recorded_primary},
-    outlook::Outlook,
-    picture::Picture,
-    ports::{ActionError, JournalError, World},
+    outlook::RepairPlan,
+    picture::ClusterState,
+    ports::{ActionError, ClusterPorts, JournalError},
     requests::Requests,
 };
 use baton_core::{
     id::{ClusterKey, Epoch, ServerAddr},
-    membership::{Ledger, Membership},
-    observation::{Look, Observation},
+    membership::{Membership, MembershipState},
+    observation::{Observation, ProbeResult},
     recovery::Recovery,
     request::Request,
     rules::{Rule, holds},
@@ -109,7 +109,7 @@ pub struct Cluster<W> {
 
     scheduler: PassScheduler,
     /// Cached copy of the cluster state. All readers share it until the task next wakes up for another input.
-    cached_state: Option<Arc<Picture>>,
+    cached_state: Option<Arc<ClusterState>>,
 }
 
 impl<W> std::fmt::Debug for Cluster<W> {
@@ -121,7 +121,7 @@ impl<W> std::fmt::Debug for Cluster<W> {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Creates a task without any probe results. `executor` identifies this process in records.
     pub fn new(key: ClusterKey, executor: &str, world: Arc<W>, mut inputs: Inputs, outputs: Outputs) -> Self {
         let now = world.now();
@@ -130,7 +130,7 @@ impl<W: World> Cluster<W> {
         let mut requests = Requests::default();
         requests.read(std::mem::take(&mut history.requests), now);
         let primary = recorded_primary(&desired, history.last.as_ref());
-        let ledger = Ledger { read: desired.semi_sync.clone(), ..Ledger::default() };
+        let ledger = MembershipState { read: desired.semi_sync.clone(), ..MembershipState::default() };
         let snapshot = Snapshot { at: now, watching_since: now, primary, ledger, ..Snapshot::default() };
         let mut cluster = Self {
             key,
@@ -231,7 +231,7 @@ impl<W: World> Cluster<W> {
     }
 
     /// Applies this probe result and any queued ones. Returns whether any of them shows a change.
-    fn receive_probes(&mut self, addr: &ServerAddr, probe: Look) -> bool {
+    fn receive_probes(&mut self, addr: &ServerAddr, probe: ProbeResult) -> bool {
         let mut changed = self.receive_probe(addr, probe);
         for _ in 1..PROBES_PER_PASS {
             match self.inputs.looks.try_recv() {
@@ -242,12 +242,12 @@ impl<W: World> Cluster<W> {
         changed
     }
 
-    fn receive_probe(&mut self, addr: &ServerAddr, mut probe: Look) -> bool {
+    fn receive_probe(&mut self, addr: &ServerAddr, mut probe: ProbeResult) -> bool {
         if let Ok(seen) = &mut probe {
             self.snapshot.scope.apply(addr, seen);
         }
         if let (Some(runner), Ok(seen)) = (self.recovery.runner_mut(), &probe)
-            && runner.looked(addr, seen).is_err()
+            && runner.feed_probe(addr, seen).is_err()
         {
             self.stop_recovery();
         }
@@ -318,7 +318,7 @@ impl<W: World> Cluster<W> {
         now: Mono,
         until: Mono,
         next: Next,
-        mut outlook: Outlook,
+        mut outlook: RepairPlan,
         postponed: Option<Box<Checked>>,
         members: Option<Membership>,
     ) {

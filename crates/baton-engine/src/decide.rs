@@ -4,13 +4,13 @@
 use super::{
     calm::is_steady_state,
     facts::{Facts, History},
-    outlook::{Outlook, outlook},
+    outlook::{RepairPlan, plan_repairs},
     view::{explain, view},
 };
 use baton_core::{
     analysis::{self, Analysis, Code},
     discovery,
-    housekeeping::{self, Duty},
+    housekeeping::{self, PlannedAction},
     id::ServerAddr,
     membership::Membership,
     observation::{FailureKind, Observation},
@@ -24,7 +24,7 @@ use baton_core::{
     snapshot::{Reach, Snapshot},
     status::ClusterView,
     switchover::Checked,
-    throttle::{self, Sign},
+    throttle::{self, Symptom},
     time::Mono,
     topology::Topology,
     version::Flavor,
@@ -42,7 +42,7 @@ pub enum Next {
     /// Make the current primary writable again, because it is read-only.
     Reopen(Box<Analysis>),
     /// Run housekeeping actions, because no recovery can or needs to start.
-    Duties(Vec<Duty>),
+    Duties(Vec<PlannedAction>),
 }
 
 /// Outcome of evaluating a snapshot: the status to show and the actions to take.
@@ -55,7 +55,7 @@ pub struct Decision {
     /// Set of semi-sync replicas that the leader should persist, if any.
     pub record: Option<Membership>,
     /// Planned relocations and replica repairs, which run in addition to `next`.
-    pub outlook: Outlook,
+    pub outlook: RepairPlan,
     /// Check results of a requested switchover that cannot start yet.
     pub put_off: Option<Box<Checked>>,
     /// Whether the cluster is healthy and no action is due.
@@ -99,7 +99,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let record = semi_sync::plan(snapshot, policy).record;
     let record = record.or_else(|| housekeeping::succession(snapshot, policy, history.last.as_ref()));
     let record = record.filter(|_| !urgent && !policy.paused);
-    let mut outlook = outlook(snapshot, facts, &topology, &analyses, urgent || facts.recovering.is_some());
+    let mut outlook = plan_repairs(snapshot, facts, &topology, &analyses, urgent || facts.recovering.is_some());
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
         outlook.reasons.insert(addr, reason);
     }
@@ -114,13 +114,13 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
 }
 
 /// Classifies the failure of a primary as stalled commits, a dead process or no response.
-fn sign(snapshot: &Snapshot, analysis: &Analysis) -> Sign {
+fn sign(snapshot: &Snapshot, analysis: &Analysis) -> Symptom {
     let failure = snapshot.servers.get(&analysis.server).and_then(|state| state.failure.as_ref());
     match analysis.code {
-        Code::StalledPrimary => Sign::Stalled,
+        Code::StalledPrimary => Symptom::Stalled,
         // The latest probe got "connection refused": the host is up, but `mysqld` is not running.
-        _ if failure.is_some_and(|failure| failure.kind == FailureKind::Refused) => Sign::Gone,
-        _ => Sign::Silent,
+        _ if failure.is_some_and(|failure| failure.kind == FailureKind::Refused) => Symptom::Gone,
+        _ => Symptom::Silent,
     }
 }
 
@@ -226,16 +226,16 @@ pub fn evidence(analysis: &Analysis, first_sign: Mono) -> Vec<Evidence> {
 mod tests {
     use super::*;
     use crate::facts::Desired;
-    use baton_core::testing::{
-        record::recovery,
-        snapshot::{Cluster, addr, policy, transactions},
-    };
     use baton_core::{
         candidate,
-        hook::{Event, Wanted},
+        hook::{Event, HookSpec},
         id::Epoch,
         policy::Policy,
         recovery::Phase,
+        testing::{
+            record::recovery,
+            snapshot::{Cluster, addr, policy, transactions},
+        },
         throttle::Past,
     };
 
@@ -270,7 +270,7 @@ mod tests {
     fn readiness_reports_a_hook_that_would_veto_every_failover() {
         let readiness = |on, never: Option<&str>| {
             let mut cluster = Cluster::primary_and_replicas(1);
-            let hook = Wanted {
+            let hook = HookSpec {
                 name: "ask".to_owned(),
                 on: vec![on],
                 aborts: true,

@@ -10,7 +10,7 @@ use baton_core::{
     membership::Membership,
     operation::Operation,
     policy::Policy,
-    recovery::{Hold, Recovery},
+    recovery::{JobReservation, Recovery},
     relocation::hold::Earlier,
     request::Request,
     snapshot::workload::Recorded,
@@ -57,7 +57,7 @@ pub struct History {
     pub switching: bool,
     /// Reservation of the unfinished recovery for a Job. The leader must not resume the recovery until it expires.
     #[serde(skip)]
-    pub hold: Option<Hold>,
+    pub hold: Option<JobReservation>,
     /// The latest recovery that replaced the primary.
     pub last: Option<Recovery>,
     /// Failover and switchover requests that have not started, oldest first.

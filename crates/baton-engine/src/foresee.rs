@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     decide::{Decision, Next, cause, decide, primary},
     facts::{Desired, Facts, History},
-    picture::Picture,
+    picture::ClusterState,
     rehearsal,
 };
 use baton_core::{
@@ -16,9 +16,9 @@ use baton_core::{
     hook,
     id::{Epoch, ServerAddr},
     policy::Policy,
-    prognosis::{Called, Deed, Fate, Finding, Prognosis},
+    prognosis::{FailurePrediction, Fate, Finding, PredictedAction, PredictedHook},
     reason::Reason,
-    recovery::Part,
+    recovery::FailedRole,
     relocation,
     snapshot::Snapshot,
     status::ClusterView,
@@ -26,7 +26,7 @@ use baton_core::{
 
 /// Cluster state before and after the simulated failure.
 struct WhatIf<'a> {
-    picture: &'a Picture,
+    picture: &'a ClusterState,
     view: &'a ClusterView,
     server: &'a ServerAddr,
     after: Snapshot,
@@ -39,18 +39,19 @@ struct WhatIf<'a> {
 ///
 /// # Errors
 /// Returns a message if the cluster has not been probed yet, or if `server` is not one of its servers.
-pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String> {
+pub fn predict_failure(picture: &ClusterState, server: &ServerAddr) -> Result<FailurePrediction, String> {
     let view = picture.view.as_ref().ok_or("the cluster has not been probed yet")?;
     let found = view.servers.iter().find(|one| one.addr == *server);
     let role = found.ok_or_else(|| format!("{server} is not a server of this cluster"))?.role;
     let known = (view.epoch, view.readers.as_ref());
-    let (after, decided) = decided(&picture.policy, &picture.history, known, death::after(&picture.snapshot, server));
+    let (after, decided) =
+        decide_without_requests(&picture.policy, &picture.history, known, death::after(&picture.snapshot, server));
     let analyses = analyse(&after, &picture.policy);
     let what_if = WhatIf { picture, view, server, after, decided, analyses };
-    let base = Prognosis {
+    let base = FailurePrediction {
         server: server.clone(),
         role,
-        does: Deed::Nothing,
+        does: PredictedAction::Nothing,
         reason: String::new(),
         message: String::new(),
         would_promote: None,
@@ -71,7 +72,7 @@ pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String>
 /// Returns what a reconcile pass would decide for `snapshot` without any user request, given the epoch and the previous
 /// set of read replicas. Also returns the snapshot with its primary updated.
 #[must_use]
-pub fn decided(
+pub fn decide_without_requests(
     policy: &Policy,
     history: &History,
     (epoch, readers): (Epoch, Option<&BTreeSet<ServerAddr>>),
@@ -107,9 +108,9 @@ impl WhatIf<'_> {
         self.analyses.iter().filter(new).map(found).collect()
     }
 
-    fn primary_fails(&self, base: &Prognosis) -> Prognosis {
+    fn primary_fails(&self, base: &FailurePrediction) -> FailurePrediction {
         let readiness = &self.decided.view.readiness;
-        let predict = |reason: &str, message: String| Prognosis {
+        let predict = |reason: &str, message: String| FailurePrediction {
             reason: reason.to_owned(),
             message,
             candidates: readiness.candidates.clone(),
@@ -126,11 +127,11 @@ impl WhatIf<'_> {
         };
         let (policy, epoch) = (&self.picture.policy, self.view.epoch.next());
         match rehearsal::predict_promotion(&self.after, policy, cause(analysis), epoch) {
-            Ok((promoted, set)) => Prognosis {
-                does: Deed::FailsOver,
+            Ok((promoted, set)) => FailurePrediction {
+                does: PredictedAction::FailsOver,
                 lost: readiness.lost().map(str::to_owned),
                 replicas: self.replica_outcomes(&promoted, &set),
-                hooks: self.hooks(Part::Primary, analysis),
+                hooks: self.hooks(FailedRole::Primary, analysis),
                 notes: self.privilege_notes().into_iter().chain(self.cooldown_note()).collect(),
                 would_promote: Some(promoted),
                 ..predict(readiness.reason, readiness.message.clone())
@@ -161,7 +162,9 @@ impl WhatIf<'_> {
     fn replica_outcomes(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
         let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
-            _ if let Some(reason) = self.picture.policy.rests(addr) => format!("would not be changed: {reason}"),
+            _ if let Some(reason) = self.picture.policy.exclusion_reason(addr) => {
+                format!("would not be changed: {reason}")
+            }
             (Some(seen), Some(source)) => match candidate::cannot_follow(seen, source, &source.total().union(set)) {
                 Some(reason) => format!("could not replicate from the new primary: {reason}"),
                 None => format!("would replicate from {promoted}"),
@@ -172,11 +175,11 @@ impl WhatIf<'_> {
         replicas.map(|(addr, _)| Fate { server: addr.clone(), fate: fate(addr) }).collect()
     }
 
-    fn hooks(&self, part: Part, analysis: &Analysis) -> Vec<Called> {
+    fn hooks(&self, part: FailedRole, analysis: &Analysis) -> Vec<PredictedHook> {
         let wanted = &self.picture.policy.hooks;
         let runs = hook::plan(wanted, part, &cause(analysis)).into_iter();
         let runs = runs.filter(|run| run.on != hook::Event::PostUnsuccessfulFailover);
-        runs.map(|run| Called { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
+        runs.map(|run| PredictedHook { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
     }
 
     /// Returns a note if the cooldown would block a failover of an unresponsive host. An unresponsive host may only be
@@ -199,20 +202,21 @@ impl WhatIf<'_> {
         lacking.map(note).collect()
     }
 
-    fn replica_fails(&self, base: &Prognosis) -> Prognosis {
+    fn replica_fails(&self, base: &FailurePrediction) -> FailurePrediction {
         let outlook = &self.decided.outlook;
         let begun = outlook.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
         let primary = self.after.primary.as_ref();
         let primary_unchanged = primary
             .map_or("the primary is unknown".to_owned(), |primary| format!("{primary} would remain the primary"));
-        let base = Prognosis { notes: self.consequences(), ..base.clone() };
-        let predict = |reason: &str, message: String| Prognosis { reason: reason.to_owned(), message, ..base.clone() };
+        let base = FailurePrediction { notes: self.consequences(), ..base.clone() };
+        let predict =
+            |reason: &str, message: String| FailurePrediction { reason: reason.to_owned(), message, ..base.clone() };
         match begun {
             _ if let Some(message) = self.running_recovery() => predict("Recovering", message),
-            Some((analysis, plan)) if outlook.free => Prognosis {
-                does: Deed::MovesReplicas,
+            Some((analysis, plan)) if outlook.free => FailurePrediction {
+                does: PredictedAction::MovesReplicas,
                 replicas: plan.orphans.iter().map(relocation_outcome).collect(),
-                hooks: self.hooks(Part::IntermediatePrimary, analysis),
+                hooks: self.hooks(FailedRole::IntermediatePrimary, analysis),
                 ..predict("Ready", format!("{primary_unchanged}; the replicas of {} would be relocated", self.server))
             },
             Some(_) if self.picture.policy.paused => {
@@ -270,3 +274,7 @@ fn relocation_outcome((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
     };
     Fate { server: addr.clone(), fate }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{decide_without_requests as decided, predict_failure as kill};

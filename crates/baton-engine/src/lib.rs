@@ -5,6 +5,7 @@ mod calm;
 pub mod carry;
 pub mod clock;
 pub mod cluster;
+mod compat;
 pub mod decide;
 pub mod facts;
 pub mod foresee;

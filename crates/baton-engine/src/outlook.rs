@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::facts::Facts;
 use baton_core::{
     analysis::Analysis,
-    housekeeping::Duty,
+    housekeeping::PlannedAction,
     id::ServerAddr,
     policy::Mode,
     relocation::{self, Fate, Plan, Tried, hold},
@@ -17,7 +17,7 @@ use baton_core::{
 
 /// Planned relocations and replica repairs.
 #[derive(Debug, Clone, Default)]
-pub struct Outlook {
+pub struct RepairPlan {
     /// Whether replicas may be moved: the primary responds, the cluster is not paused, and nothing more urgent is going
     /// on.
     pub free: bool,
@@ -26,23 +26,23 @@ pub struct Outlook {
     /// The relocation to start next.
     pub begin: Option<(Analysis, Plan)>,
     /// Replica repairs that are due and enabled in the spec.
-    pub repairs: Vec<Duty>,
+    pub repairs: Vec<PlannedAction>,
     /// Explanation, by server, of why it or its replicas are not moved or repaired.
     pub reasons: BTreeMap<ServerAddr, String>,
 }
 
 /// Plans relocations and repairs. `urgent` is true if other work must come first.
-pub(super) fn outlook(
+pub(super) fn plan_repairs(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
     topology: &Topology,
     analyses: &[Analysis],
     urgent: bool,
-) -> Outlook {
+) -> RepairPlan {
     let policy = &facts.desired.policy;
     let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr)?.answering());
     let free = !urgent && !policy.paused && primary.is_some();
-    let mut outlook = Outlook { free, ..Outlook::default() };
+    let mut outlook = RepairPlan { free, ..RepairPlan::default() };
     for analysis in analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)) {
         let lost = &analysis.server;
         if policy.failover.intermediate == Mode::DetectOnly {
@@ -81,3 +81,7 @@ pub(super) fn outlook(
     }
     outlook
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::RepairPlan as Outlook;

@@ -16,7 +16,7 @@ use baton_core::{
 
 /// Copy of a cluster task's state at one moment.
 #[derive(Debug, Clone)]
-pub struct Picture {
+pub struct ClusterState {
     /// The latest probe results of all servers.
     pub snapshot: Snapshot,
     /// The configuration from the spec.
@@ -28,7 +28,7 @@ pub struct Picture {
     topology: OnceLock<Topology>,
 }
 
-impl Picture {
+impl ClusterState {
     /// Creates a copy of the cluster state from its parts.
     #[must_use]
     pub fn new(snapshot: Snapshot, policy: Policy, history: History, view: Option<ClusterView>) -> Self {
@@ -54,7 +54,7 @@ impl Picture {
 
 /// Returns the replicas that are expected to lag: delayed replicas, replicas under maintenance, and all replicas below
 /// them. Lag is measured from the commit on the primary, so a replica inherits the lag of its source.
-fn expected_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
+fn expected_to_lag(picture: &ClusterState) -> BTreeSet<&ServerAddr> {
     let maintenance = &picture.policy.maintenance;
     let expected = |addr: &ServerAddr, seen: &Observation| {
         seen.channels.iter().any(|channel| channel.delay_s > 0 || maintenance.contains(addr))
@@ -73,7 +73,11 @@ fn expected_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
 }
 
 /// Reply channel of a request for a copy of the cluster state.
-pub type Ask = oneshot::Sender<Arc<Picture>>;
+pub type StateRequest = oneshot::Sender<Arc<ClusterState>>;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ClusterState as Picture, StateRequest as Ask};
 
 #[cfg(test)]
 mod tests {
@@ -90,7 +94,7 @@ mod tests {
             for (name, behind) in ["r1", "r2", "r3", "r4"].into_iter().zip(behind) {
                 cluster.server(name).observation.channels[0].seconds_behind = behind;
             }
-            let picture = Picture::new(cluster.look(), policy.clone(), History::default(), None);
+            let picture = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
             assert_eq!(picture.worst_lag(), worst);
         }
     }
@@ -107,7 +111,7 @@ mod tests {
         cluster.follow("p", "r3");
         for (maintained, worst) in [("r2", 7), ("r3", 700)] {
             policy.maintenance = [addr(maintained)].into();
-            let picture = Picture::new(cluster.look(), policy.clone(), History::default(), None);
+            let picture = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
             assert_eq!(picture.worst_lag(), Some(worst), "{maintained} is under maintenance");
         }
     }

@@ -8,7 +8,7 @@ use baton_core::{
     membership::Membership,
     observation::Observation,
     operation::Report,
-    recovery::{Hold, Recovery},
+    recovery::{JobReservation, Recovery},
     request::Request,
     snapshot::scope::Scope,
     step::Action,
@@ -16,7 +16,7 @@ use baton_core::{
     time::Mono,
 };
 
-use super::{facts::History, turns::Turn};
+use super::{facts::History, turns::RecoveryPermit};
 pub use baton_core::step::ActionError;
 
 /// Executes actions on MySQL servers. Each server has a dedicated session for actions, separate from the one for
@@ -88,8 +88,8 @@ pub trait Journal: Send + Sync + 'static {
 
     /// Requests a permit for `cluster` to start a recovery. When many clusters need one at once, higher priorities come
     /// first. `None` means that the caller must wait and ask again. The default always grants a permit.
-    fn turn(&self, _cluster: &ClusterKey, _priority: u32, _now: Mono) -> Option<Turn> {
-        Some(Turn::free())
+    fn turn(&self, _cluster: &ClusterKey, _priority: u32, _now: Mono) -> Option<RecoveryPermit> {
+        Some(RecoveryPermit::free())
     }
 
     /// Writes the current state of `recovery` to its record.
@@ -104,7 +104,7 @@ pub trait Journal: Send + Sync + 'static {
         &self,
         name: &str,
         executor: &str,
-        over: Option<&Hold>,
+        over: Option<&JobReservation>,
     ) -> impl Future<Output = Result<Recovery, JournalError>> + Send;
 
     /// Writes the reason for refusing the request `name` to its status. The request must not have started.
@@ -171,6 +171,10 @@ impl<T: NoJobs> Jobs for T {
 }
 
 /// Combination of all the ports that one cluster's task needs.
-pub trait World: Servers + Journal + Jobs + Leadership + Clock {}
+pub trait ClusterPorts: Servers + Journal + Jobs + Leadership + Clock {}
 
-impl<T: Servers + Journal + Jobs + Leadership + Clock> World for T {}
+impl<T: Servers + Journal + Jobs + Leadership + Clock> ClusterPorts for T {}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ClusterPorts as World;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     decide::{Decision, Next},
     facts::History,
-    foresee::decided,
-    picture::Picture,
+    foresee::decide_without_requests,
+    picture::ClusterState,
 };
 use baton_core::{
     id::{Epoch, ServerAddr},
@@ -37,7 +37,7 @@ pub struct Recording {
 
 /// Error from reading a recording.
 #[derive(Debug, thiserror::Error)]
-pub enum Unplayable {
+pub enum RecordingError {
     /// The text is not a recording, or is incomplete.
     #[error("not a valid Baton recording: {0}")]
     Unreadable(#[from] serde_json::Error),
@@ -56,8 +56,8 @@ impl Recording {
     /// Records the given cluster state and the decision that follows from it. Returns `None` before the first reconcile
     /// pass.
     #[must_use]
-    pub fn of(picture: Picture, version: &str) -> Option<Self> {
-        let Picture { snapshot, policy, history, view, .. } = picture;
+    pub fn of(picture: ClusterState, version: &str) -> Option<Self> {
+        let ClusterState { snapshot, policy, history, view, .. } = picture;
         let view = view?;
         let recording = Self {
             format: FORMAT,
@@ -75,11 +75,11 @@ impl Recording {
     /// Parses a recording from JSON.
     ///
     /// # Errors
-    /// [`Unplayable`] if the text is not a recording in the supported format.
-    pub fn read(text: &str) -> Result<Self, Unplayable> {
+    /// [`RecordingError`] if the text is not a recording in the supported format.
+    pub fn read(text: &str) -> Result<Self, RecordingError> {
         match serde_json::from_str::<Header>(text)?.format {
             FORMAT => Ok(serde_json::from_str(text)?),
-            other => Err(Unplayable::Newer(other)),
+            other => Err(RecordingError::Newer(other)),
         }
     }
 
@@ -87,10 +87,10 @@ impl Recording {
     #[must_use]
     pub fn play(&self) -> Vec<String> {
         let known = (self.epoch, self.readers.as_ref());
-        render(&decided(&self.policy, &self.history, known, self.snapshot.clone()).1)
+        render(&decide_without_requests(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
 
-    /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
+    /// Checks whether two lines of [`Self::decide_without_requests`] or [`Self::play`] state the same part of a decision. Servers,
     /// analyses, reasons, verdicts and actions are compared. Explanations are not, because versions word them
     /// differently.
     #[must_use]
@@ -146,6 +146,10 @@ fn render(decision: &Decision) -> Vec<String> {
     lines
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::RecordingError as Unplayable;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,8 +161,8 @@ mod tests {
     fn recording(cluster: &Cluster) -> Recording {
         let (snapshot, mut policy, history) = (cluster.snapshot.clone(), policy(), History::default());
         policy.discovery.ignore = vec![regex::Regex::new("^r9").unwrap()];
-        let view = decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view;
-        Recording::of(Picture::new(snapshot, policy, history, Some(view)), "0.1.0").unwrap()
+        let view = decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view;
+        Recording::of(ClusterState::new(snapshot, policy, history, Some(view)), "0.1.0").unwrap()
     }
 
     #[test]

@@ -12,7 +12,7 @@ use futures::{
     stream::FuturesUnordered,
 };
 
-use super::ports::{JournalError, World};
+use super::ports::{ClusterPorts, JournalError};
 use baton_core::{
     id::ServerAddr,
     observation::Observation,
@@ -56,7 +56,7 @@ impl<W> std::fmt::Debug for Runner<W> {
 #[error("this process may no longer hold the Lease or the executor lease")]
 pub struct NotLeading;
 
-impl<W: World> Runner<W> {
+impl<W: ClusterPorts> Runner<W> {
     /// Starts or resumes the recovery in `machine`.
     ///
     /// # Errors
@@ -82,14 +82,14 @@ impl<W: World> Runner<W> {
         self.machine.record()
     }
 
-    /// Blocks or allows the handover to a Job. See [`Machine::bar_leaving`].
-    pub fn bar_leaving(&mut self, barred: bool) {
-        self.machine.bar_leaving(barred);
+    /// Blocks or allows the handover to a Job. See [`Machine::block_delegation`].
+    pub fn block_delegation(&mut self, barred: bool) {
+        self.machine.block_handoff(barred);
     }
 
-    /// Reports that probes show the current primary to have failed. See [`Machine::lose_primary`].
+    /// Reports that probes show the current primary to have failed. See [`Machine::note_primary_dead`].
     pub fn lose_primary(&mut self) {
-        self.machine.lose_primary();
+        self.machine.note_primary_dead();
     }
 
     /// Updates the addresses of recreated pods. See [`Machine::readdress`].
@@ -97,9 +97,9 @@ impl<W: World> Runner<W> {
         self.machine.readdress(snapshot, policy);
     }
 
-    /// Proceeds without servers that a user declared permanently gone. See [`Machine::give_up_on`].
+    /// Proceeds without servers that a user declared permanently gone. See [`Machine::declare_gone`].
     pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
-        self.machine.give_up_on(gone, snapshot, policy)
+        self.machine.declare_gone(gone, snapshot, policy)
     }
 
     /// Returns the replicas whose receivers this recovery has left stopped. See [`Machine::left_stopped`].
@@ -107,18 +107,18 @@ impl<W: World> Runner<W> {
         self.machine.left_stopped()
     }
 
-    /// Returns whether the recovery has gone too far to be undone or started over. See [`Machine::left_halfway`].
+    /// Returns whether the recovery has gone too far to be undone or started over. See [`Machine::is_irreversible`].
     pub fn left_halfway(&self) -> bool {
-        self.machine.left_halfway()
+        self.machine.is_irreversible()
     }
 
-    /// Returns whether a handover to a Job was attempted with an unknown result. See [`Machine::may_be_left`].
-    pub fn may_be_left(&self) -> bool {
-        self.machine.may_be_left()
+    /// Returns whether a handover to a Job was attempted with an unknown result. See [`Machine::may_be_handed_off`].
+    pub fn may_be_delegated(&self) -> bool {
+        self.machine.may_be_handed_off()
     }
 
     /// Returns whether the record was handed to a Job.
-    pub fn left(&self) -> bool {
+    pub fn is_delegated(&self) -> bool {
         self.machine.left()
     }
 
@@ -141,7 +141,7 @@ impl<W: World> Runner<W> {
     ///
     /// # Errors
     /// See [`Self::feed`].
-    pub fn looked(&mut self, addr: &ServerAddr, seen: &Observation) -> Result<(), NotLeading> {
+    pub fn feed_probe(&mut self, addr: &ServerAddr, seen: &Observation) -> Result<(), NotLeading> {
         let seen = Box::new(seen.clone());
         let old = *addr == self.record().old_primary && self.record().is_old(&seen);
         self.feed(if old { Event::OldAnswers(seen) } else { Event::Looked(addr.clone(), seen) })
@@ -282,7 +282,7 @@ mod tests {
     use baton_core::{
         id::Epoch,
         membership::Membership,
-        recovery::{Cause, Hold},
+        recovery::{Cause, JobReservation},
         step::ActionError,
         testing::snapshot::{Cluster, addr, policy},
         time::Mono,
@@ -311,7 +311,7 @@ mod tests {
             Ok(())
         }
 
-        async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+        async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
             Err(JournalError::Lost("a test".to_owned()))
         }
 

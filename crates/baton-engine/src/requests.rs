@@ -165,7 +165,7 @@ impl Requests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use baton_core::switchover::Wish;
+    use baton_core::switchover::SwitchoverOptions;
 
     fn request(record: &str, uid: &str) -> Request {
         Request {
@@ -199,7 +199,7 @@ mod tests {
     }
 
     fn switchover(record: &str, uid: &str, patience_ms: u64) -> Request {
-        let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms };
+        let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms };
         Request { switchover: Some(options), ..request(record, uid) }
     }
 

@@ -13,17 +13,17 @@ use tokio::{
 use super::{
     cluster::{Cluster, Inputs, Outputs},
     facts::{Desired, History},
-    picture::{Ask, Picture},
-    ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers, World},
-    watching::Watching,
+    picture::{ClusterState, StateRequest},
+    ports::{ActionError, Clock, ClusterPorts, Journal, JournalError, Leadership, NoJobs, Servers},
+    watching::ClusterProbeSchedule,
 };
 use baton_core::{
     hook,
     id::{ClusterKey, Epoch, ServerAddr},
     membership::Membership,
-    observation::{Downstream, Failure, FailureKind, Look, Observation},
+    observation::{Downstream, Failure, FailureKind, Observation, ProbeResult},
     policy::{Policy, ServerFacts},
-    recovery::{Hold, Recovery},
+    recovery::{JobReservation, Recovery},
     status::ClusterView,
     step::Action,
     testing::snapshot::{self, addr, policy},
@@ -48,7 +48,7 @@ impl Journal for Standby {
         Err(JournalError::Lost("a standby".to_owned()))
     }
 
-    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         Err(JournalError::Lost("a standby".to_owned()))
     }
 
@@ -92,11 +92,11 @@ impl Clock for Standby {
 struct Harness {
     seen: snapshot::Cluster,
     clock: Standby,
-    looks: mpsc::Sender<(ServerAddr, Look)>,
-    asks: mpsc::Sender<Ask>,
+    looks: mpsc::Sender<(ServerAddr, ProbeResult)>,
+    asks: mpsc::Sender<StateRequest>,
     view: watch::Receiver<Option<ClusterView>>,
-    watching: watch::Receiver<Watching>,
-    published: watch::Receiver<Option<Arc<Picture>>>,
+    watching: watch::Receiver<ClusterProbeSchedule>,
+    published: watch::Receiver<Option<Arc<ClusterState>>>,
     inputs: (watch::Sender<Desired>, watch::Sender<History>),
 }
 
@@ -109,7 +109,7 @@ impl Harness {
 
     /// Starts the task for a primary `p` with replicas `r1` and `r2`, all listed in the spec, and probes each server
     /// twice.
-    async fn start_with(world: Arc<impl World>, started: Instant, mut policy: Policy, read: History) -> Self {
+    async fn start_with(world: Arc<impl ClusterPorts>, started: Instant, mut policy: Policy, read: History) -> Self {
         policy.servers = ["p", "r1", "r2"].map(|name| (addr(name), ServerFacts::default())).into();
         let desired = watch::Sender::new(Desired::new(policy, Some(addr("p")), Epoch(0)));
         let history = watch::Sender::new(read);
@@ -118,7 +118,7 @@ impl Harness {
         let inputs =
             Inputs { looks: receiver, desired: desired.subscribe(), history: history.subscribe(), asks: asked };
         let (views, view) = watch::channel(None);
-        let (schedules, watching) = watch::channel(Watching::default());
+        let (schedules, watching) = watch::channel(ClusterProbeSchedule::default());
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let (picture, published) = watch::channel(None);
         let outputs = Outputs { view: views, watching: schedules, picture };
@@ -148,7 +148,7 @@ impl Harness {
     }
 
     /// Requests a copy of the task's current state.
-    async fn ask(&self) -> Arc<Picture> {
+    async fn ask(&self) -> Arc<ClusterState> {
         let (ask, answer) = oneshot::channel();
         self.asks.send(ask).await.unwrap();
         answer.await.unwrap()
@@ -249,7 +249,7 @@ async fn readers_share_one_copy_of_the_state_until_the_next_input() {
     assert!(Arc::ptr_eq(&first, &task.ask().await));
     task.probe("r1").await;
     let next = task.ask().await;
-    let looked_at = |picture: &Picture| picture.snapshot.servers[&addr("r1")].looked_at();
+    let looked_at = |picture: &ClusterState| picture.snapshot.servers[&addr("r1")].probed_at();
     assert!(looked_at(&next) > looked_at(&first));
 }
 

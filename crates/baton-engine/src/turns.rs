@@ -18,7 +18,7 @@ use baton_core::{id::ClusterKey, time::Mono};
 ///
 /// Each of them almost always has a write to the API server in flight, which times out after two seconds. With this
 /// limit, an API server that handles 16 writes per second is fast enough.
-pub const AT_ONCE: usize = 16;
+pub const CONCURRENT_RECOVERIES_MAX: usize = 16;
 /// Additional permits, each for the first recovery of a namespace.
 const RESERVE: usize = 8;
 /// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
@@ -28,7 +28,7 @@ const STARVATION_MS: u64 = 10_000;
 
 /// Recovery limiter for all clusters of a process. Clones share the same queue.
 #[derive(Debug, Clone, Default)]
-pub struct Turns(Arc<Mutex<Queue>>);
+pub struct RecoveryLimiter(Arc<Mutex<Queue>>);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -63,7 +63,8 @@ impl Queue {
     /// asked first.
     fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
         let taken_by = |namespace: &str| self.taken_by.get(namespace).copied().unwrap_or_default();
-        let limit = |round: usize| if round == 0 { AT_ONCE + RESERVE } else { AT_ONCE };
+        let limit =
+            |round: usize| if round == 0 { CONCURRENT_RECOVERIES_MAX + RESERVE } else { CONCURRENT_RECOVERIES_MAX };
         if self.taken >= limit(taken_by(&cluster.namespace)) {
             return false;
         }
@@ -83,9 +84,9 @@ impl Queue {
 
 /// Permit to run a recovery. Dropping it releases the permit.
 #[derive(Debug)]
-pub struct Turn(Option<(Turns, String)>);
+pub struct RecoveryPermit(Option<(RecoveryLimiter, String)>);
 
-impl Turn {
+impl RecoveryPermit {
     /// Creates a permit that does not count against any limit.
     #[must_use]
     pub fn free() -> Self {
@@ -93,7 +94,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for RecoveryPermit {
     fn drop(&mut self) {
         if let Some((turns, namespace)) = self.0.take() {
             let mut queue = turns.queue();
@@ -105,7 +106,7 @@ impl Drop for Turn {
     }
 }
 
-impl Turns {
+impl RecoveryLimiter {
     fn queue(&self) -> MutexGuard<'_, Queue> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -119,7 +120,7 @@ impl Turns {
     /// Requests a permit for `cluster` at `now`. Higher priorities come first. `None` means that the cluster is queued
     /// and must ask again soon.
     #[must_use]
-    pub fn ask(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
+    pub fn try_acquire(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         let mut queue = self.queue();
         // Drop stale entries, including this cluster's own, so that an old request earns no waiting time.
         queue.waiting.retain(|_, waiting| now.since_ms(waiting.asked) <= STALE_MS);
@@ -135,9 +136,13 @@ impl Turns {
         queue.taken += 1;
         *queue.taken_by.entry(cluster.namespace.clone()).or_default() += 1;
         drop(queue);
-        Some(Turn(Some((self.clone(), cluster.namespace.clone()))))
+        Some(RecoveryPermit(Some((self.clone(), cluster.namespace.clone()))))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{CONCURRENT_RECOVERIES_MAX as AT_ONCE, RecoveryLimiter as Turns, RecoveryPermit as Turn};
 
 #[cfg(test)]
 mod tests {
@@ -149,63 +154,76 @@ mod tests {
 
     #[test]
     fn permits_are_limited_and_granted_in_request_order() {
-        let turns = Turns::default();
+        let turns = RecoveryLimiter::default();
         // Request in reverse name order, to show that names do not determine the order.
-        let wanted: Vec<_> = (0..AT_ONCE + 3).rev().map(key).collect();
-        let mut asked: Vec<_> = wanted.iter().map(|key| turns.ask(key, 0, Mono(0))).collect();
-        let waiting: Vec<_> = wanted.iter().skip(AT_ONCE).collect();
-        assert!(asked.drain(AT_ONCE..).all(|turn| turn.is_none()));
+        let wanted: Vec<_> = (0..CONCURRENT_RECOVERIES_MAX + 3).rev().map(key).collect();
+        let mut asked: Vec<_> = wanted.iter().map(|key| turns.try_acquire(key, 0, Mono(0))).collect();
+        let waiting: Vec<_> = wanted.iter().skip(CONCURRENT_RECOVERIES_MAX).collect();
+        assert!(asked.drain(CONCURRENT_RECOVERIES_MAX..).all(|turn| turn.is_none()));
         asked.pop();
-        assert!(turns.ask(waiting[1], 0, Mono(100)).is_none(), "another cluster asked first");
-        assert!(turns.ask(&key(999), 0, Mono(100)).is_none());
-        let first = turns.ask(waiting[0], 0, Mono(200));
-        assert!(first.is_some() && turns.ask(waiting[1], 0, Mono(200)).is_none());
+        assert!(turns.try_acquire(waiting[1], 0, Mono(100)).is_none(), "another cluster asked first");
+        assert!(turns.try_acquire(&key(999), 0, Mono(100)).is_none());
+        let first = turns.try_acquire(waiting[0], 0, Mono(200));
+        assert!(first.is_some() && turns.try_acquire(waiting[1], 0, Mono(200)).is_none());
         asked.clear();
         drop(first);
-        let rest: Vec<_> = [waiting[2], waiting[1], &key(999)].map(|key| turns.ask(key, 0, Mono(300))).into();
+        let rest: Vec<_> = [waiting[2], waiting[1], &key(999)].map(|key| turns.try_acquire(key, 0, Mono(300))).into();
         assert!(rest.iter().all(Option::is_some), "there is a permit for every waiting cluster");
         assert_eq!(turns.queue().taken, 3);
     }
 
     #[test]
     fn higher_priority_comes_first_without_starving_others() {
-        let turns = Turns::default();
-        let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
         let (usual, important) = (key(100), key(101));
-        assert!(turns.ask(&usual, 0, Mono(0)).is_none() && turns.ask(&important, 7, Mono(100)).is_none());
+        assert!(
+            turns.try_acquire(&usual, 0, Mono(0)).is_none() && turns.try_acquire(&important, 7, Mono(100)).is_none()
+        );
         held.pop();
-        assert!(turns.ask(&usual, 0, Mono(200)).is_none(), "the other cluster has a higher priority");
-        held.push(turns.ask(&important, 7, Mono(200)));
+        assert!(turns.try_acquire(&usual, 0, Mono(200)).is_none(), "the other cluster has a higher priority");
+        held.push(turns.try_acquire(&important, 7, Mono(200)));
         assert!(held.last().is_some_and(Option::is_some));
         for at in (0..=STARVATION_MS).step_by(1000) {
-            assert!(turns.ask(&usual, 0, Mono(at)).is_none() && turns.ask(&key(102), 7, Mono(at)).is_none());
+            assert!(
+                turns.try_acquire(&usual, 0, Mono(at)).is_none() && turns.try_acquire(&key(102), 7, Mono(at)).is_none()
+            );
         }
         held.pop();
-        assert!(turns.ask(&key(102), 7, Mono(STARVATION_MS)).is_none(), "a starving cluster comes first");
-        assert!(turns.ask(&usual, 0, Mono(STARVATION_MS)).is_some());
+        assert!(turns.try_acquire(&key(102), 7, Mono(STARVATION_MS)).is_none(), "a starving cluster comes first");
+        assert!(turns.try_acquire(&usual, 0, Mono(STARVATION_MS)).is_some());
     }
 
     #[test]
     fn stale_request_does_not_block_the_queue() {
-        let turns = Turns::default();
-        let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
-        assert!(turns.ask(&key(100), 0, Mono(0)).is_none() && turns.ask(&key(101), 0, Mono(STALE_MS)).is_none());
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
+        assert!(
+            turns.try_acquire(&key(100), 0, Mono(0)).is_none()
+                && turns.try_acquire(&key(101), 0, Mono(STALE_MS)).is_none()
+        );
         held.pop();
-        assert!(turns.ask(&key(101), 0, Mono(STALE_MS)).is_none());
-        assert!(turns.ask(&key(101), 0, Mono(STALE_MS + 1)).is_some());
+        assert!(turns.try_acquire(&key(101), 0, Mono(STALE_MS)).is_none());
+        assert!(turns.try_acquire(&key(101), 0, Mono(STALE_MS + 1)).is_some());
         assert!(turns.queue().waiting.is_empty());
     }
 
     #[test]
     fn stale_request_earns_no_waiting_time() {
-        let turns = Turns::default();
-        let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
-        assert!(turns.ask(&key(100), 0, Mono(0)).is_none());
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
+        assert!(turns.try_acquire(&key(100), 0, Mono(0)).is_none());
         let later = STARVATION_MS + STALE_MS;
-        assert!(turns.ask(&key(101), 7, Mono(later)).is_none() && turns.ask(&key(100), 0, Mono(later)).is_none());
+        assert!(
+            turns.try_acquire(&key(101), 7, Mono(later)).is_none()
+                && turns.try_acquire(&key(100), 0, Mono(later)).is_none()
+        );
         held.pop();
-        assert!(turns.ask(&key(100), 0, Mono(later)).is_none(), "the other cluster has a higher priority");
-        assert!(turns.ask(&key(101), 7, Mono(later)).is_some());
+        assert!(turns.try_acquire(&key(100), 0, Mono(later)).is_none(), "the other cluster has a higher priority");
+        assert!(turns.try_acquire(&key(101), 7, Mono(later)).is_some());
     }
 
     fn key_in(namespace: &str, number: usize) -> ClusterKey {
@@ -214,31 +232,34 @@ mod tests {
 
     #[test]
     fn namespace_does_not_wait_for_the_recoveries_or_priorities_of_another() {
-        let turns = Turns::default();
-        let mut held: Vec<_> = (0..200).filter_map(|number| turns.ask(&key(number), 1000, Mono(0))).collect();
-        assert_eq!(held.len(), AT_ONCE);
-        let first = turns.ask(&key_in("b", 0), 0, Mono(1));
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> = (0..200).filter_map(|number| turns.try_acquire(&key(number), 1000, Mono(0))).collect();
+        assert_eq!(held.len(), CONCURRENT_RECOVERIES_MAX);
+        let first = turns.try_acquire(&key_in("b", 0), 0, Mono(1));
         assert!(first.is_some(), "a namespace's first recovery starts at once");
-        assert!(turns.ask(&key_in("b", 1), 0, Mono(1)).is_none());
-        held.truncate(AT_ONCE - 2);
-        assert!(turns.ask(&key(AT_ONCE), 1000, Mono(2)).is_none(), "the free permit is for the other namespace");
-        assert!(turns.ask(&key_in("b", 1), 0, Mono(2)).is_some());
+        assert!(turns.try_acquire(&key_in("b", 1), 0, Mono(1)).is_none());
+        held.truncate(CONCURRENT_RECOVERIES_MAX - 2);
+        assert!(
+            turns.try_acquire(&key(CONCURRENT_RECOVERIES_MAX), 1000, Mono(2)).is_none(),
+            "the free permit is for the other namespace"
+        );
+        assert!(turns.try_acquire(&key_in("b", 1), 0, Mono(2)).is_some());
     }
 
     #[test]
     fn recoveries_of_many_namespaces_are_limited() {
-        let turns = Turns::default();
-        let ask = |number: usize| turns.ask(&key_in(&format!("team-{number}"), 0), 0, Mono(0));
+        let turns = RecoveryLimiter::default();
+        let ask = |number: usize| turns.try_acquire(&key_in(&format!("team-{number}"), 0), 0, Mono(0));
         let held: Vec<_> = (0..100).filter_map(ask).collect();
-        assert_eq!(held.len(), AT_ONCE + RESERVE);
+        assert_eq!(held.len(), CONCURRENT_RECOVERIES_MAX + RESERVE);
         drop(held);
         assert!(turns.queue().taken_by.is_empty());
     }
 
     #[test]
     fn free_permit_does_not_count_against_the_limit() {
-        let turns = Turns::default();
-        drop(Turn::free());
+        let turns = RecoveryLimiter::default();
+        drop(RecoveryPermit::free());
         assert_eq!(turns.queue().taken, 0);
     }
 }

@@ -21,7 +21,7 @@ use baton_core::{
     rules::{Rule, holds},
     semi_sync,
     snapshot::{Reach, ServerState, Snapshot},
-    status::{AnalysisView, Answer, ClusterView, Quarantined, Reachability, ServerView},
+    status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
     topology::Topology,
     warnings::warnings,
 };
@@ -78,7 +78,7 @@ pub(super) fn view(
         binlog_readers: binlog_readers(snapshot),
         workload: snapshot.workload.recorded(),
         quarantined,
-        unjudged: quarantine::unjudged(snapshot),
+        unjudged: quarantine::not_yet_compared(snapshot),
         readiness,
         writable,
     }
@@ -203,27 +203,27 @@ fn quarantine(one: &Quarantined) -> String {
 
 /// Returns the condition `Writable`. It is false while a recovery has not yet promoted a server, even if the old
 /// primary still accepts writes, because clients are routed nowhere then.
-fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Option<&Recovery>) -> Answer {
-    let Some(addr) = primary else { return Answer::new(Some(false), "NoPrimary", NO_PRIMARY) };
+fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Option<&Recovery>) -> ConditionValue {
+    let Some(addr) = primary else { return ConditionValue::new(Some(false), "NoPrimary", NO_PRIMARY) };
     match recovering.filter(|record| !record.phase.promoted()) {
         Some(record) if !record.message.is_empty() => {
-            return Answer::new(Some(false), Reason::Blocked.name(), record.message.clone());
+            return ConditionValue::new(Some(false), Reason::Blocked.name(), record.message.clone());
         }
         Some(record) if record.cause.reopens() => {
-            return Answer::new(
+            return ConditionValue::new(
                 Some(false),
                 "ReadOnly",
                 format!("primary {addr} is read-only and is being made writable"),
             );
         }
         Some(record) => {
-            let kind = if record.cause.hands_over() { "switchover" } else { "failover" };
-            return Answer::new(Some(false), "FailingOver", format!("a {kind} is replacing primary {addr}"));
+            let kind = if record.cause.is_switchover() { "switchover" } else { "failover" };
+            return ConditionValue::new(Some(false), "FailingOver", format!("a {kind} is replacing primary {addr}"));
         }
         None => {}
     }
     let addr = recovering.and_then(|record| record.new_primary.as_ref()).unwrap_or(addr);
-    let condition = |value, reason, what| Answer::new(value, reason, format!("primary {addr} {what}"));
+    let condition = |value, reason, what| ConditionValue::new(value, reason, format!("primary {addr} {what}"));
     let state = snapshot.servers.get(addr);
     match (state.and_then(|state| state.answering()), state.map(|state| state.reach())) {
         (Some(seen), _) if seen.settings.writable() => condition(Some(true), "Writable", "accepts writes"),
@@ -235,24 +235,24 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
 }
 
 /// Returns a condition value that explains why probes of a server fail.
-fn failing(value: Option<bool>, addr: &ServerAddr, failure: &Failure) -> Answer {
+fn failing(value: Option<bool>, addr: &ServerAddr, failure: &Failure) -> ConditionValue {
     let (reason, hint) = (failure.kind.reason(), failure.kind.hint());
-    Answer::new(value, reason, format!("failed to probe {addr}: {}; hint: {hint}", failure.shown()))
+    ConditionValue::new(value, reason, format!("failed to probe {addr}: {}; hint: {hint}", failure.shown()))
 }
 
-fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
+fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionValue {
     let Some(primary) = primary else {
-        return Answer::new(None, "NoPrimary", NO_PRIMARY);
+        return ConditionValue::new(None, "NoPrimary", NO_PRIMARY);
     };
     let replicas = members(snapshot).filter(|(addr, _)| *addr != primary);
     let broken = replicas.clone().filter(|(_, state)| !state.answering().is_some_and(replicates));
     let broken: Vec<_> = broken.map(|(addr, _)| addr.to_string()).collect();
     match (replicas.count(), broken.is_empty()) {
-        (0, _) => Answer::new(Some(false), "NoReplicas", format!("primary {primary} has no replicas")),
+        (0, _) => ConditionValue::new(Some(false), "NoReplicas", format!("primary {primary} has no replicas")),
         (count, true) => {
-            Answer::new(Some(true), "Replicating", format!("replication is running on all replicas ({count})"))
+            ConditionValue::new(Some(true), "Replicating", format!("replication is running on all replicas ({count})"))
         }
-        (_, false) => Answer::new(
+        (_, false) => ConditionValue::new(
             Some(false),
             "NotReplicating",
             format!("not replicating or not responding: {}", broken.join(", ")),
@@ -265,20 +265,20 @@ fn replicates(seen: &Observation) -> bool {
     !seen.channels.is_empty() && seen.channels.iter().all(runs)
 }
 
-fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
+fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionValue {
     let durability = primary.map(|addr| Durability::found(snapshot, addr)).unwrap_or_default();
     match (durability.wait_count, durability.lossless) {
-        (0, _) => Answer::new(
+        (0, _) => ConditionValue::new(
             Some(false),
             Reason::Asynchronous.name(),
             "replication is asynchronous, so a failover can lose confirmed writes",
         ),
-        (count, true) => Answer::new(
+        (count, true) => ConditionValue::new(
             Some(true),
             "SemiSync",
             format!("a commit is confirmed to the client only after a semi-sync ACK from {count} replica(s)"),
         ),
-        (_, false) => Answer::new(
+        (_, false) => ConditionValue::new(
             Some(false),
             "MayFallBack",
             "semi-sync is not lossless, so a failover can lose confirmed writes; check the primary's \
@@ -287,7 +287,7 @@ fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
     }
 }
 
-fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answer {
+fn ready(snapshot: &Snapshot, writable: &ConditionValue, analyses: &[Analysis]) -> ConditionValue {
     let waiting: Vec<_> = snapshot
         .servers
         .iter()
@@ -295,7 +295,7 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
         .map(|(addr, _)| addr.to_string())
         .collect();
     if snapshot.servers.is_empty() {
-        return Answer::new(
+        return ConditionValue::new(
             Some(false),
             "NoServers",
             "the cluster has no servers; check spec.servers, or spec.podSelector and the pod labels",
@@ -305,41 +305,43 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
         let failure = snapshot.servers.iter().find_map(|(addr, state)| Some((addr, state.failure.as_ref()?)));
         return match failure {
             Some((addr, failure)) => failing(Some(false), addr, failure),
-            None => Answer::new(None, "Observing", format!("waiting for the first probe of {}", waiting.join(", "))),
+            None => {
+                ConditionValue::new(None, "Observing", format!("waiting for the first probe of {}", waiting.join(", ")))
+            }
         };
     }
     let describe = |analysis: &Analysis| format!("{}: {}", analysis.server, analysis.code.description());
     let broken = analyses.iter().find(|analysis| !analysis.structure);
     match (writable.value, broken, analyses.first()) {
         (Some(true), Some(broken), _) => {
-            Answer::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), describe(broken)))
+            ConditionValue::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), describe(broken)))
         }
         // Nothing is broken, but a structural weakness would make a failover worse.
-        (Some(true), None, Some(weak)) => Answer::new(Some(true), weak.code.name(), describe(weak)),
-        (Some(true), None, None) => Answer::new(Some(true), "Healthy", "the primary accepts writes"),
+        (Some(true), None, Some(weak)) => ConditionValue::new(Some(true), weak.code.name(), describe(weak)),
+        (Some(true), None, None) => ConditionValue::new(Some(true), "Healthy", "the primary accepts writes"),
         (_, _, Some(first)) => {
             let message = format!("{}; {}: {}", writable.message, first.code.name(), describe(first));
-            Answer::new(Some(false), writable.reason, message)
+            ConditionValue::new(Some(false), writable.reason, message)
         }
-        (_, _, None) => Answer::new(Some(false), writable.reason, writable.message.clone()),
+        (_, _, None) => ConditionValue::new(Some(false), writable.reason, writable.message.clone()),
     }
 }
 
-fn paused(policy: &Policy) -> Answer {
+fn paused(policy: &Policy) -> ConditionValue {
     if let Some(all) = &policy.all_paused {
-        return Answer::new(Some(true), Reason::AllPaused.name(), all);
+        return ConditionValue::new(Some(true), Reason::AllPaused.name(), all);
     }
     let servers: Vec<_> = policy.maintenance.iter().map(ToString::to_string).collect();
     match (policy.paused, servers.is_empty()) {
-        (true, _) => Answer::new(
+        (true, _) => ConditionValue::new(
             Some(true),
             Reason::Paused.name(),
             "automatic actions, including failover, are paused by spec.paused",
         ),
-        (false, true) => Answer::new(Some(false), "Running", "automatic actions are not paused"),
+        (false, true) => ConditionValue::new(Some(false), "Running", "automatic actions are not paused"),
         (false, false) => {
             let message = format!("automatic actions skip the servers under maintenance: {}", servers.join(", "));
-            Answer::new(Some(false), Reason::Maintenance.name(), message)
+            ConditionValue::new(Some(false), Reason::Maintenance.name(), message)
         }
     }
 }

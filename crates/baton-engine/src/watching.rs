@@ -20,7 +20,7 @@ const URGENT_MS: u64 = 60_000;
 
 /// Probe schedule of a cluster, and the targets of its background tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Watching {
+pub struct ClusterProbeSchedule {
     /// Servers to probe, each with its probe interval in milliseconds.
     pub servers: BTreeMap<ServerAddr, u64>,
     /// The primary. Its probe must notice a closed connection immediately.
@@ -47,7 +47,7 @@ pub struct Watching {
 /// Returns the probe schedule. The primary has its own, shorter interval. While the primary is failing, all servers are
 /// probed at the fast rate.
 #[must_use]
-pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watching {
+pub fn probe_schedule(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> ClusterProbeSchedule {
     let detection = &policy.detection;
     let interval = |addr: &ServerAddr| {
         if snapshot.primary.as_ref() == Some(addr) { detection.primary_interval_ms } else { detection.interval_ms }
@@ -58,7 +58,7 @@ pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watch
         matches!(state.reach(), Reach::Failing(_)) && !long
     };
     let writable = if recovering { None } else { sole_writable_primary(snapshot, policy) };
-    Watching {
+    ClusterProbeSchedule {
         servers: snapshot.servers.keys().map(|addr| (addr.clone(), interval(addr))).collect(),
         primary: snapshot.primary.clone(),
         answer_ms: detection.answer_ms,
@@ -96,6 +96,10 @@ fn sole_writable_primary(snapshot: &Snapshot, policy: &Policy) -> Option<ServerA
     only.filter(|addr| snapshot.primary.as_ref() == Some(*addr)).cloned()
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ClusterProbeSchedule as Watching, probe_schedule as watching};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,7 +113,7 @@ mod tests {
     #[test]
     fn lag_query_is_skipped_while_the_primary_cannot_commit() {
         let mut cluster = Cluster::primary_and_replicas(1);
-        let lag = |cluster: &mut Cluster| watching(&cluster.look(), &policy(), false).lag;
+        let lag = |cluster: &mut Cluster| probe_schedule(&cluster.look(), &policy(), false).lag;
         cluster.fail("p", FailureKind::Silent);
         assert!(!lag(&mut cluster));
         cluster.server("p").failure = None;
@@ -122,9 +126,13 @@ mod tests {
     fn epoch_table_is_created_only_on_the_sole_writable_primary_in_automatic_mode() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let automatic = policy();
-        let prepared = |cluster: &mut Cluster, policy: &Policy| watching(&cluster.look(), policy, false).prepared;
+        let prepared = |cluster: &mut Cluster, policy: &Policy| probe_schedule(&cluster.look(), policy, false).prepared;
         assert_eq!(prepared(&mut cluster, &automatic), Some(addr("p")));
-        assert_eq!(watching(&cluster.look(), &automatic, true).prepared, None, "no table is created during a recovery");
+        assert_eq!(
+            probe_schedule(&cluster.look(), &automatic, true).prepared,
+            None,
+            "no table is created during a recovery"
+        );
         let mut other = policy();
         other.failover.mode = Mode::DetectOnly;
         assert_eq!(prepared(&mut cluster, &other), None);

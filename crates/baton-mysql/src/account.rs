@@ -10,14 +10,14 @@ use super::{
 
 /// The known replication account of one server.
 #[derive(Debug, Clone, Default)]
-pub struct Found {
+pub struct DiscoveredAccount {
     /// The account that was read most recently.
     account: Option<Arc<Account>>,
     /// Whether the latest read found no account.
     missing: bool,
 }
 
-impl Found {
+impl DiscoveredAccount {
     /// Records the result of a read. An account is remembered after it disappears from the server, because a promoted
     /// replica drops its account just when the old primary needs it.
     pub fn note(&mut self, read: Option<Account>) {
@@ -34,7 +34,7 @@ impl Found {
 
 /// Returns an account that a server currently uses for replication, or else one that a server used earlier.
 #[must_use]
-pub fn best<'a>(all: impl Iterator<Item = &'a Found>) -> Option<Arc<Account>> {
+pub fn best<'a>(all: impl Iterator<Item = &'a DiscoveredAccount>) -> Option<Arc<Account>> {
     let known = all.filter_map(|found| Some((found.missing, found.account.as_ref()?)));
     known.min_by_key(|(missing, _)| *missing).map(|(_, account)| Arc::clone(account))
 }
@@ -58,6 +58,10 @@ pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Accoun
     Ok(user.zip(text("User_password")).map(|(user, password)| Account { user, password: password.into() }))
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::DiscoveredAccount as Found;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,15 +72,15 @@ mod tests {
 
     #[test]
     fn account_is_remembered_after_replica_is_promoted() {
-        let mut promoted = Found::default();
+        let mut promoted = DiscoveredAccount::default();
         assert!(!promoted.none(), "the server has not been checked yet");
         promoted.note(None);
         assert!(promoted.none());
         promoted.note(Some(account("before")));
         promoted.note(None);
         assert!(!promoted.none());
-        let mut replica = Found::default();
-        let user = |all: &[&Found]| best(all.iter().copied()).map(|account| account.user.clone());
+        let mut replica = DiscoveredAccount::default();
+        let user = |all: &[&DiscoveredAccount]| best(all.iter().copied()).map(|account| account.user.clone());
         assert_eq!(user(&[&promoted, &replica]).as_deref(), Some("before"));
         replica.note(Some(account("now")));
         assert_eq!(
@@ -88,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_password_is_not_printed() {
-        let mut found = Found::default();
+        let mut found = DiscoveredAccount::default();
         found.note(Some(account("repl")));
         let printed = format!("{found:?}");
         assert!(printed.contains("repl") && !printed.contains("only-for-replicas"), "{printed}");

@@ -25,7 +25,7 @@ use super::{
     error::SessionError,
     options::Options,
     rows::Named,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::{gtid::GtidSet, id::ServerAddr, observation::FailureKind, version::Flavor};
 
@@ -98,7 +98,7 @@ pub async fn export(
     errant: &GtidSet,
     mut write: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> Result<Exported, ExportError> {
-    let mut session = Session::connect(addr, options, &Known::default(), "baton/export", STEP_MS).await?;
+    let mut session = Session::connect(addr, options, &ConnectionHints::default(), "baton/export", STEP_MS).await?;
     let version = session.version;
     let first_file = first_file(&mut session, errant).await?.ok_or_else(|| ExportError::Purged(addr.clone()))?;
     let mut stream = session.into_binlog(&first_file, STEP_MS).await?;
@@ -122,7 +122,7 @@ pub async fn export(
 /// # Errors
 /// [`SessionError`].
 pub async fn locate(addr: &ServerAddr, options: &Options, errant: &GtidSet) -> Result<Vec<String>, SessionError> {
-    let mut session = Session::connect(addr, options, &Known::default(), "baton/locate", STEP_MS).await?;
+    let mut session = Session::connect(addr, options, &ConnectionHints::default(), "baton/locate", STEP_MS).await?;
     let (mut remaining, mut found) = (errant.clone(), Vec::new());
     for name in names(&mut session).await? {
         if remaining.is_empty() {

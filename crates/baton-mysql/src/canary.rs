@@ -13,7 +13,7 @@ use super::{
     error::SessionError,
     options::Options,
     rows::Named,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::{id::ServerAddr, observation::FailureKind};
 
@@ -36,7 +36,7 @@ pub struct Canary {
 impl Canary {
     /// Commits once a second, and reconnects after an error.
     pub async fn run(self) {
-        let known = Known::default();
+        let known = ConnectionHints::default();
         loop {
             if let Err(error) = self.commit_repeatedly(&known).await {
                 tracing::debug!(server = %self.addr, %error, "failed to commit the test write to baton.canary");
@@ -46,7 +46,7 @@ impl Canary {
     }
 
     /// Commits repeatedly on one connection, until a statement fails or the server becomes read-only.
-    async fn commit_repeatedly(&self, known: &Known) -> Result<(), SessionError> {
+    async fn commit_repeatedly(&self, known: &ConnectionHints) -> Result<(), SessionError> {
         let options = self.options.borrow().clone();
         let connected = Session::connect(&self.addr, &options, known, "baton/canary", options.connect_ms);
         let mut session = Box::pin(connected).await?;

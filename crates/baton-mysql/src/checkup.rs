@@ -28,7 +28,7 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     let held = rights::held(session, budget_ms).await?;
     let lacks = rights::missing(session.version, &held);
     let unknown = Checkup { lacks: lacks.clone(), ..Checkup::default() };
-    if !(session.performance_schema && session.version.tells_sources_of_settings()) {
+    if !(session.performance_schema && session.version.has_variables_info()) {
         return Ok(unknown);
     }
     let result = match session

@@ -12,18 +12,18 @@ use secrecy::ExposeSecret;
 use super::{
     dialect::{self, clone, reign},
     error::SessionError,
-    look::{self, Glance, Kept},
+    look::{self, ProbeCache, ProbeOptions},
     options::{Options, TlsMode},
     rights,
     rows::Named,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
     stopped,
 };
 use baton_core::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{FailureKind, Observation},
-    rebuild::{Copying, Facts, Plan, Seen},
+    rebuild::{CloneProbe, Copying, Facts, Plan},
     time::Mono,
 };
 
@@ -73,7 +73,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn connect(addr: &ServerAddr, options: &Options, now: &Now) -> Result<Self, SessionError> {
-        let known = Known::default();
+        let known = ConnectionHints::default();
         let connect = Session::connect(addr, options, &known, "baton/rebuild", STEP_MS);
         Ok(Self { session: Box::pin(connect).await?, now: Arc::clone(now) })
     }
@@ -82,10 +82,10 @@ impl Cloner {
     ///
     /// # Errors
     /// [`SessionError`].
-    pub async fn look(&mut self) -> Result<Box<Observation>, SessionError> {
-        let options = Glance { slow: true, budget_ms: STEP_MS, ..Glance::default() };
+    pub async fn probe(&mut self) -> Result<Box<Observation>, SessionError> {
+        let options = ProbeOptions { slow: true, budget_ms: STEP_MS, ..ProbeOptions::default() };
         let now = Arc::clone(&self.now);
-        look::take(&mut self.session, &mut Kept::default(), options, move || now()).await
+        look::take(&mut self.session, &mut ProbeCache::default(), options, move || now()).await
     }
 
     /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant`
@@ -94,17 +94,17 @@ impl Cloner {
     ///
     /// # Errors
     /// [`SessionError`].
-    pub async fn seen(&mut self, errant: Option<&GtidSet>) -> Result<Seen, SessionError> {
+    pub async fn inspect(&mut self, errant: Option<&GtidSet>) -> Result<CloneProbe, SessionError> {
         let facts = if self.session.version.has_clone() { self.facts(errant).await? } else { Facts::default() };
-        Ok(Seen { look: *self.look().await?, facts })
+        Ok(CloneProbe { look: *self.probe().await?, facts })
     }
 
     async fn facts(&mut self, errant: Option<&GtidSet>) -> Result<Facts, SessionError> {
         let plugin = self.query_row("the clone plugin query", &clone::facts()).await?;
         let binlog = self.query_row("SHOW BINARY LOG STATUS", clone::binlog_status(self.session.version)).await?;
-        let alike = self.query_row("the query for page size and character set", clone::ALIKE).await?;
+        let alike = self.query_row("the query for page size and character set", clone::MATCHING_SETTINGS).await?;
         let ca = self.query_row("SELECT @@ssl_ca", dialect::SSL_CA).await?;
-        let foreign = self.query_row("the query for non-InnoDB tables", clone::FOREIGN).await?;
+        let foreign = self.query_row("the query for non-InnoDB tables", clone::NON_INNODB_TABLE).await?;
         let rights = rights::held(&mut self.session, STEP_MS).await?;
         let stopped = match errant {
             Some(errant) => stopped::was_clean_shutdown(&mut self.session, errant).await?,
@@ -132,7 +132,7 @@ impl Cloner {
     ///
     /// # Errors
     /// [`SessionError`].
-    pub async fn copying(&mut self) -> Result<Option<Copying>, SessionError> {
+    pub async fn clone_status(&mut self) -> Result<Option<Copying>, SessionError> {
         match self.query_row("the query on performance_schema.clone_status", clone::STATUS).await {
             Ok(row) => Ok(row.as_ref().map(Named).map(|row| Copying {
                 state: row.text(&["state"]).unwrap_or_default(),
@@ -151,8 +151,8 @@ impl Cloner {
     ///
     /// # Errors
     /// [`SessionError`].
-    pub async fn close(&mut self, uuid: &str) -> Result<(), SessionError> {
-        let closed = self.query_row("SELECT @@super_read_only", clone::CLOSED).await?;
+    pub async fn restore_super_read_only(&mut self, uuid: &str) -> Result<(), SessionError> {
+        let closed = self.query_row("SELECT @@super_read_only", clone::SUPER_READ_ONLY).await?;
         if closed.and_then(|row| Named(&row).number::<u8>(&["closed"])) == Some(1) {
             // Setting it again would change its `VARIABLE_SOURCE`, which is the proof that it has been on since
             // startup.
@@ -186,8 +186,8 @@ impl Cloner {
         // the deadline.
         self.execute("the server clock query", reign::MARK_NOW).await.map_err(refused)?;
         let valid_ms = until.since_ms((self.now)()).min(VALID_MS);
-        self.execute("SET @baton_deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
-        let replica = !self.look().await.map_err(refused)?.channels.is_empty();
+        self.execute("SET @baton_deadline", &reign::set_deadline(valid_ms)).await.map_err(refused)?;
+        let replica = !self.probe().await.map_err(refused)?.channels.is_empty();
         let locked = self.query_row("GET_LOCK('baton.rebuild')", clone::LOCK).await.map_err(refused)?;
         if locked.and_then(|row| Named(&row).number::<u8>(&["locked"])) != Some(1) {
             return Err(CloneError::Refused(
@@ -221,12 +221,12 @@ impl Cloner {
     ) -> Result<(), CloneError> {
         let guard = clone::Guard { uuid: &plan.uuid, extra: &plan.extra, allowed: &plan.allowed };
         let account = &options.operator;
-        let copy = clone::Copy {
+        let copy = clone::CloneParams {
             donor: &plan.donor,
             user: &account.user,
             password: account.password.expose_secret(),
-            encrypted: checks(options) || options.tls.mode == TlsMode::Required,
-            verify: checks(options),
+            encrypted: verifies_certificates(options) || options.tls.mode == TlsMode::Required,
+            verify: verifies_certificates(options),
             replica,
         };
         let texts = clone::begin(&guard, &copy);
@@ -239,7 +239,9 @@ impl Cloner {
             }
             Err(error) if error.code == Some(clone::NOT_RESTARTED) => Err(CloneError::NotRestarted),
             // The message of a syntax error may quote the statement, which contains the password.
-            Err(error) if error.code == Some(1064) => Err(CloneError::Refused(error.without_words().to_string())),
+            Err(error) if error.code == Some(1064) => {
+                Err(CloneError::Refused(error.without_server_message().to_string()))
+            }
             // The server returns these errors before it discards any data: a privilege is missing, or a server option
             // forbids the statement.
             Err(error) if matches!(error.code, Some(1227 | 1290)) => Err(CloneError::Refused(error.to_string())),
@@ -262,7 +264,7 @@ impl Cloner {
 
 /// Returns whether the TLS mode requires certificate verification.
 #[must_use]
-pub fn checks(options: &Options) -> bool {
+pub fn verifies_certificates(options: &Options) -> bool {
     matches!(options.tls.mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity)
 }
 
@@ -274,12 +276,16 @@ fn account(current: &str) -> String {
 
 /// Returns the message for a failed probe.
 #[must_use]
-pub fn words(error: &SessionError) -> String {
+pub fn probe_error_message(error: &SessionError) -> String {
     match error.kind {
         FailureKind::Silent => "the server did not respond in time".to_owned(),
         _ => error.message.clone(),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{probe_error_message as words, verifies_certificates as checks};
 
 #[cfg(test)]
 mod tests {
@@ -298,7 +304,7 @@ mod tests {
             (set("3e11fa47-71ca-11e1-9e33-c80aa9429562:9"), set("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-9"));
         let guard = clone::Guard { uuid: "3e11fa47-71ca-11e1-9e33-c80aa9429562", extra: &extra, allowed: &allowed };
         let donor: ServerAddr = "db-2.example:3307".parse().unwrap();
-        let copy = clone::Copy {
+        let copy = clone::CloneParams {
             donor: &donor,
             user: "ba'ton",
             password: "se'cret",

@@ -33,7 +33,7 @@ pub const MARK: &str = "SET @baton_mark = SYSDATE(6)";
 /// Builds a deadline guard: a statement that fails if more than `remaining_ms` have passed on the server's clock since
 /// [`MARK`]. The server then skips the remaining statements of the batch.
 #[must_use]
-pub fn in_time(remaining_ms: u64) -> String {
+pub fn deadline_guard(remaining_ms: u64) -> String {
     format!(
         "SET @baton_late = IF(SYSDATE(6) < CAST(@baton_mark AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND, 0, \
          (SELECT 1 UNION SELECT 2))",
@@ -41,7 +41,7 @@ pub fn in_time(remaining_ms: u64) -> String {
     )
 }
 
-/// MySQL error number with which [`in_time`] fails ("Subquery returns more than 1 row").
+/// MySQL error number with which [`deadline_guard`] fails ("Subquery returns more than 1 row").
 pub const TOO_LATE: u16 = 1242;
 
 /// Starts a read-only transaction.
@@ -127,14 +127,14 @@ fn switch(on: bool) -> &'static str {
 
 /// Variable naming scheme of a server's semi-sync plugins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SemiSyncWords {
+pub enum SemiSyncNaming {
     /// `rpl_semi_sync_source_*`, `rpl_semi_sync_replica_*`.
     SourceReplica,
     /// `rpl_semi_sync_master_*`, `rpl_semi_sync_slave_*`.
     MasterSlave,
 }
 
-impl SemiSyncWords {
+impl SemiSyncNaming {
     fn source(self) -> &'static str {
         match self {
             Self::SourceReplica => "rpl_semi_sync_source",
@@ -160,6 +160,10 @@ impl SemiSyncWords {
 
 #[cfg(test)]
 mod texts;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{SemiSyncNaming as SemiSyncWords, deadline_guard as in_time};
 
 #[cfg(test)]
 mod tests {

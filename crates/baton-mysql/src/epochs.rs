@@ -13,7 +13,7 @@ use super::{
     dialect::reign,
     error::SessionError,
     options::Options,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::id::{Epoch, ServerAddr};
 
@@ -26,7 +26,7 @@ const STATEMENT: Duration = Duration::from_secs(2);
 /// Creates the epoch table on a primary that lacks it, and retries until the table exists. It creates nothing on
 /// versions without `super_read_only`.
 pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
-    let (known, mut pause) = (Known::default(), RETRY_FIRST);
+    let (known, mut pause) = (ConnectionHints::default(), RETRY_FIRST);
     loop {
         let current = options.borrow().clone();
         match Box::pin(create_table(&addr, &current, &known)).await {
@@ -43,7 +43,7 @@ pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
 /// `MysqlCluster` that was deleted and recreated would otherwise start again at the first epoch, which the servers
 /// would reject.
 pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newest: watch::Sender<Epoch>) {
-    let (known, mut pause) = (Known::default(), RETRY_FIRST);
+    let (known, mut pause) = (ConnectionHints::default(), RETRY_FIRST);
     loop {
         let current = options.borrow().clone();
         match Box::pin(read_newest(&addr, &current, &known)).await {
@@ -62,7 +62,7 @@ pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newe
     }
 }
 
-async fn read_newest(addr: &ServerAddr, options: &Options, known: &Known) -> Result<Epoch, SessionError> {
+async fn read_newest(addr: &ServerAddr, options: &Options, known: &ConnectionHints) -> Result<Epoch, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     let mut newest = None;
     if query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1) {
@@ -73,7 +73,7 @@ async fn read_newest(addr: &ServerAddr, options: &Options, known: &Known) -> Res
 }
 
 /// Makes one attempt to create the table. Returns whether no further attempt is needed.
-async fn create_table(addr: &ServerAddr, options: &Options, known: &Known) -> Result<bool, SessionError> {
+async fn create_table(addr: &ServerAddr, options: &Options, known: &ConnectionHints) -> Result<bool, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     if !session.version.has_super_read_only() {
         // Without `super_read_only`, Baton's account could write to a primary that has just been replaced, so the table
@@ -83,7 +83,7 @@ async fn create_table(addr: &ServerAddr, options: &Options, known: &Known) -> Re
     // A stalled commit keeps the named lock, so a second attempt cannot pile up behind it.
     let mut exists = query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1);
     if !exists && query_number(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
-        for text in reign::epoch_table_make() {
+        for text in reign::create_epoch_table() {
             let until = Instant::now() + STATEMENT;
             if !writable(&mut session).await? {
                 return Ok(false);

@@ -46,7 +46,7 @@ impl SessionError {
 
     /// Removes the server's message, which may quote a statement that contains a secret.
     #[must_use]
-    pub fn without_words(self) -> Self {
+    pub fn without_server_message(self) -> Self {
         let code = self.code.unwrap_or_default();
         Self {
             message: format!("error {code}: the server's message is omitted because it may contain a password"),

@@ -16,8 +16,10 @@ use std::{
     sync::{Arc, MutexGuard, PoisonError},
 };
 
-use tokio::sync::{Mutex, watch};
-use tokio::time::{Duration, Instant, timeout};
+use tokio::{
+    sync::{Mutex, watch},
+    time::{Duration, Instant, timeout},
+};
 
 use self::{
     inventory::Inventory,
@@ -25,9 +27,9 @@ use self::{
 };
 use super::{
     error::SessionError,
-    look::{Beside, Kept},
+    look::{CheckResults, ProbeCache},
     options::Options,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::{
     id::ServerAddr,
@@ -64,14 +66,14 @@ struct Sessions {
     /// timeout there must not drop the session that holds the promotion lock. This session is also connected in
     /// advance, as long as the watch keeps supplying new sessions.
     writer: Option<Session>,
-    known: Known,
+    known: ConnectionHints,
 }
 
 /// A session for actions, with the probe data that was cached on it.
 #[derive(Debug)]
 struct MainSession {
     session: Session,
-    cache: Kept,
+    cache: ProbeCache,
     lock: Option<PromotionLock>,
     /// Whether the table `baton.epoch` is known to exist.
     has_epoch_table: bool,
@@ -153,7 +155,7 @@ impl MysqlServers {
 
     /// Stores the results of a watch's background checks. The probe that ends each action includes them, because a
     /// failover chooses the new primary from those probes.
-    pub fn note(&self, addr: &ServerAddr, checks: Beside) {
+    pub fn note(&self, addr: &ServerAddr, checks: CheckResults) {
         self.inventory().note(addr, checks);
     }
 
@@ -184,7 +186,7 @@ impl MysqlServers {
     ///
     /// Returns the surplus session for the caller to close. That is `session` itself if an action is running or a
     /// promotion lock is still valid.
-    pub fn adopt(&self, addr: &ServerAddr, session: Session, cache: Kept) -> Option<Session> {
+    pub fn adopt(&self, addr: &ServerAddr, session: Session, cache: ProbeCache) -> Option<Session> {
         let slot = self.slot(addr);
         let Ok(mut slot) = slot.try_lock() else {
             return Some(session);

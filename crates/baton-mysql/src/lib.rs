@@ -29,6 +29,7 @@ pub mod binlog;
 pub mod canary;
 pub mod checkup;
 pub mod clone;
+mod compat;
 mod definition;
 pub mod dialect;
 pub mod epochs;

@@ -6,13 +6,13 @@ use super::{
     error::SessionError,
     options::{Account, Options},
     rights,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::{id::ServerAddr, observation::FailureKind, version::Version};
 
 /// The result of one test login with a replication account.
 #[derive(Debug, Clone)]
-pub struct Trial {
+pub struct LoginTest {
     pub(crate) account: Account,
     pub(crate) from_secret: bool,
     /// The reason why the account cannot replicate from the server; `None` if it can.
@@ -30,7 +30,7 @@ pub(crate) async fn refusal(
     (addr, version): (&ServerAddr, Version),
     account: &Account,
     options: &Options,
-    known: &Known,
+    known: &ConnectionHints,
     budget_ms: u64,
 ) -> Result<Option<String>, SessionError> {
     if !fits(account, version) {

@@ -17,11 +17,11 @@ use super::{
     account,
     checkup::Checkup,
     dialect::{
-        SemiSyncWords,
-        look::{Ask, LookText, Part},
+        SemiSyncNaming,
+        look::{Part, ProbeRequest, ProbeSql},
     },
     error::SessionError,
-    login::Trial,
+    login::LoginTest,
     rows::{Named, pair},
     session::Session,
     survey::Survey,
@@ -42,7 +42,7 @@ const DOWNSTREAM_MAX: usize = 200;
 
 /// Results of the background checks of a server, which run on separate connections and are merged into each probe.
 #[derive(Debug, Clone, Default)]
-pub struct Beside {
+pub struct CheckResults {
     /// Results of the user-defined queries.
     pub facts: Facts,
     /// The error with which the server rejects new connections, if it does.
@@ -50,11 +50,11 @@ pub struct Beside {
     /// Result of the periodic check of privileges, startup settings and disk space.
     pub checkup: Checkup,
     /// The replication account that was read from the server.
-    pub account: account::Found,
+    pub account: account::DiscoveredAccount,
     /// The server's configuration. `None` until the first survey.
     pub survey: Option<Arc<Survey>>,
     /// Results of test logins to the server with the replication accounts.
-    pub trials: Vec<Trial>,
+    pub trials: Vec<LoginTest>,
     /// ID of the connection that holds the server's owner lock for another `MysqlCluster`.
     pub other_owner: Option<u64>,
     /// Length of the server's host name.
@@ -69,7 +69,7 @@ pub struct Beside {
 
 /// Per-connection cache, mainly of the values from the latest full probe.
 #[derive(Debug, Clone, Default)]
-pub struct Kept {
+pub struct ProbeCache {
     /// Semi-sync variables by name.
     semi_sync: Vec<(String, String)>,
     status: Vec<(String, String)>,
@@ -86,7 +86,7 @@ pub struct Kept {
     /// `Uptime` when it was first read, and the time of that probe. It stays fixed so that equal probes compare equal.
     uptime: Option<(u64, Mono)>,
     /// Results of the background checks.
-    pub beside: Beside,
+    pub beside: CheckResults,
     sets: GtidCache,
     sql: SqlCache,
     /// Whether a full probe has been taken on this connection.
@@ -95,7 +95,7 @@ pub struct Kept {
     pub denied: Vec<Part>,
 }
 
-impl Kept {
+impl ProbeCache {
     /// Returns the blocking lock that the last full probe found.
     pub(crate) fn lock(&self) -> Option<Lock> {
         self.lock
@@ -103,12 +103,12 @@ impl Kept {
 
     /// Returns the naming scheme of the server's semi-sync plugins, or `None` if no plugin is loaded.
     #[must_use]
-    pub fn words(&self) -> Option<SemiSyncWords> {
+    pub fn semi_sync_naming(&self) -> Option<SemiSyncNaming> {
         let has = |prefix: &str| self.semi_sync.iter().any(|(name, _)| name.starts_with(prefix));
         if has("rpl_semi_sync_source_") || has("rpl_semi_sync_replica_") {
-            Some(SemiSyncWords::SourceReplica)
+            Some(SemiSyncNaming::SourceReplica)
         } else if has("rpl_semi_sync_master_") || has("rpl_semi_sync_slave_") {
-            Some(SemiSyncWords::MasterSlave)
+            Some(SemiSyncNaming::MasterSlave)
         } else {
             None
         }
@@ -117,7 +117,7 @@ impl Kept {
 
 /// Options of one probe: its optional parts and its timeout.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Glance {
+pub struct ProbeOptions {
     /// Whether this is a full probe, which also reads values that change rarely or are expensive to read. A quick probe
     /// reuses them from the last full probe.
     pub slow: bool,
@@ -140,14 +140,14 @@ pub struct Glance {
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn take(
     session: &mut Session,
-    cache: &mut Kept,
-    probe: Glance,
+    cache: &mut ProbeCache,
+    probe: ProbeOptions,
     now: impl Fn() -> Mono,
 ) -> Result<Box<Observation>, SessionError> {
     let pause_ms = probe.pause_ms.unwrap_or_default();
     loop {
         let names = if probe.slow { semi_sync::all_names(&cache.semi_sync) } else { Vec::new() };
-        let sql = cache.sql.get(Ask {
+        let sql = cache.sql.get(ProbeRequest {
             version: session.version,
             performance_schema: session.performance_schema,
             slow: probe.slow,
@@ -159,7 +159,7 @@ pub async fn take(
             semi_sync: &names,
         });
         let started = now();
-        let LookText { text, parts } = &*sql;
+        let ProbeSql { text, parts } = &*sql;
         let results = session.query("the probe", text, parts.len(), probe.budget_ms.saturating_add(pause_ms)).await;
         let results = match results {
             Err(error) if error.lacks_privilege() => {
@@ -203,7 +203,7 @@ impl ProbeResult {
         self.results.iter().find(|(found, _)| *found == part).map(|(_, rows)| rows.as_slice()).unwrap_or_default()
     }
 
-    fn update_cache(&self, cache: &mut Kept, probe: Glance) {
+    fn update_cache(&self, cache: &mut ProbeCache, probe: ProbeOptions) {
         let status: Vec<_> = self.rows(Part::Status).iter().filter_map(pair).collect();
         if !status.is_empty() {
             cache.status = status;
@@ -322,7 +322,7 @@ impl ProbeResult {
         blocking.chain(self.rows(Part::Uncommitted).iter().filter_map(uncommitted)).collect()
     }
 
-    fn observation(&self, cache: &mut Kept, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
+    fn observation(&self, cache: &mut ProbeCache, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
         let unusable = |field: &str| {
             SessionError::new(FailureKind::Statement, &format!("failed to parse {field} in the probe result"))
         };
@@ -356,7 +356,7 @@ impl ProbeResult {
         }))
     }
 
-    fn executed(&self, row: &Named<'_>, cache: &mut Kept) -> Option<GtidSet> {
+    fn executed(&self, row: &Named<'_>, cache: &mut ProbeCache) -> Option<GtidSet> {
         let mut set = |name| cache.sets.parse(row.text(&[name]).unwrap_or_default());
         match self.version.flavor {
             Flavor::MySql => set("gtid_executed"),
@@ -443,6 +443,10 @@ fn host_part(text: &str) -> String {
         _ => text.to_owned(),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{CheckResults as Beside, ProbeCache as Kept, ProbeOptions as Glance};
 
 #[cfg(test)]
 mod tests {

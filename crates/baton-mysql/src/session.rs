@@ -57,7 +57,7 @@ const MARK_TRIES: u32 = 3;
 
 /// Cache of what earlier connections found out about a server: its admin port and any TLS failure.
 #[derive(Debug, Default)]
-pub struct Known(Mutex<ServerHints>);
+pub struct ConnectionHints(Mutex<ServerHints>);
 
 #[derive(Debug, Default)]
 struct ServerHints {
@@ -69,7 +69,7 @@ struct ServerHints {
     queried_at: Option<Instant>,
 }
 
-impl Known {
+impl ConnectionHints {
     fn hints(&self) -> MutexGuard<'_, ServerHints> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -115,7 +115,7 @@ impl Session {
     pub async fn connect(
         addr: &ServerAddr,
         options: &Options,
-        known: &Known,
+        known: &ConnectionHints,
         program: &str,
         budget_ms: u64,
     ) -> Result<Self, SessionError> {
@@ -126,7 +126,7 @@ impl Session {
     pub(super) async fn connect_for_user_queries(
         addr: &ServerAddr,
         options: &Options,
-        known: &Known,
+        known: &ConnectionHints,
     ) -> Result<Self, SessionError> {
         Self::open(addr, options, known, "baton/queries", USER_ROW_MAX, options.connect_ms).await
     }
@@ -134,7 +134,7 @@ impl Session {
     async fn open(
         addr: &ServerAddr,
         options: &Options,
-        known: &Known,
+        known: &ConnectionHints,
         program: &str,
         packet_max: usize,
         budget_ms: u64,
@@ -188,7 +188,7 @@ impl Session {
     }
 
     /// Queries the server's admin address and port, unless the cached ones are still fresh.
-    async fn discover_admin_port(&mut self, known: &Known) -> Result<(), SessionError> {
+    async fn discover_admin_port(&mut self, known: &ConnectionHints) -> Result<(), SessionError> {
         let fresh = known.hints().queried_at.is_some_and(|at| at.elapsed() < HINT_TTL);
         let Some(text) = dialect::admin(self.version).filter(|_| !fresh) else { return Ok(()) };
         let rows = self.run_all(text, 1).await?;
@@ -260,7 +260,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::change`].
-    pub async fn insist(
+    pub async fn change_with_grace(
         &mut self,
         label: &str,
         text: &str,
@@ -285,7 +285,7 @@ impl Session {
         latest: Instant,
     ) -> Result<(), SessionError> {
         let latest = if holds(Rule::InTime) { latest } else { latest + Duration::from_secs(3600) };
-        let text = format!("{}; {text}", dialect::in_time(ms(latest.saturating_duration_since(marked))));
+        let text = format!("{}; {text}", dialect::deadline_guard(ms(latest.saturating_duration_since(marked))));
         let remaining_ms = ms(until.saturating_duration_since(Instant::now())).max(1);
         let result = self.query(label, &text, 2, remaining_ms).await;
         if result.as_ref().is_err_and(SessionError::came_too_late) {
@@ -401,7 +401,7 @@ struct Target<'a> {
     port: u16,
     ips: Vec<IpAddr>,
     options: &'a Options,
-    known: &'a Known,
+    known: &'a ConnectionHints,
     program: &'a str,
     packet_max: usize,
 }
@@ -506,3 +506,7 @@ fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {
         .with_client_identity(identity);
     Some(options)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ConnectionHints as Known;

@@ -15,21 +15,23 @@ use std::{
     time::Duration,
 };
 
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, sleep, timeout},
+};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::{side::Checker, surveyor::Surveyor};
 use super::{
     error::SessionError,
     execute::MysqlServers,
-    look::{self, Beside, Glance, Kept},
+    look::{self, CheckResults, ProbeCache, ProbeOptions},
     options::Options,
-    session::{Known, Session},
+    session::{ConnectionHints, Session},
 };
 use baton_core::{
     id::ServerAddr,
-    observation::{Look, Observation},
+    observation::{Observation, ProbeResult},
     time::Mono,
 };
 
@@ -44,7 +46,7 @@ const UNREACHED_SPEEDUP: u32 = 20;
 
 /// Probe schedule of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pace {
+pub struct ProbeSchedule {
     /// Interval between probes, in milliseconds.
     pub interval_ms: u64,
     /// Probe timeout, in milliseconds. A slower server counts as unresponsive.
@@ -68,9 +70,9 @@ pub struct Watch {
     /// Connection options.
     pub options: watch::Receiver<Arc<Options>>,
     /// Probe schedule.
-    pub pace: watch::Receiver<Pace>,
+    pub pace: watch::Receiver<ProbeSchedule>,
     /// Channel for the probe results. It is bounded, so probing pauses while the receiver falls behind.
-    pub looks: mpsc::Sender<(ServerAddr, Look)>,
+    pub looks: mpsc::Sender<(ServerAddr, ProbeResult)>,
     /// Action executor that receives the watch's fresh connections, so that it always has a standby session.
     pub servers: Option<Arc<MysqlServers>>,
     /// Monotonic clock.
@@ -91,9 +93,9 @@ enum Ended {
 
 /// State that the watch keeps across probes and connections.
 struct State {
-    known: Arc<Known>,
-    cache: Kept,
-    checks: watch::Receiver<Beside>,
+    known: Arc<ConnectionHints>,
+    cache: ProbeCache,
+    checks: watch::Receiver<CheckResults>,
     connected: watch::Sender<bool>,
     full_probe_at: Option<Instant>,
     failing: Option<(Instant, u32)>,
@@ -104,8 +106,8 @@ struct State {
 impl Watch {
     /// Runs until the receiver of the probe results or the sender of the options is dropped.
     pub async fn run(mut self) {
-        let known = Arc::new(Known::default());
-        let (checks_sender, checks) = watch::channel(Beside::default());
+        let known = Arc::new(ConnectionHints::default());
+        let (checks_sender, checks) = watch::channel(CheckResults::default());
         let (connected, connected_receiver) = watch::channel(false);
         let checker = Checker {
             addr: self.addr.clone(),
@@ -121,7 +123,7 @@ impl Watch {
         let _checker = AbortOnDropHandle::new(tokio::spawn(checker.run()));
         let mut state = State {
             known,
-            cache: Kept::default(),
+            cache: ProbeCache::default(),
             checks,
             connected,
             full_probe_at: None,
@@ -159,7 +161,7 @@ impl Watch {
             // If Baton manages semi-sync, every probe of the primary is a full one. A manual change is then seen
             // immediately, and cached values cannot show a setting that Baton has already corrected.
             let complete = pace.held && options.keeps_semi_sync;
-            let probe = Glance {
+            let probe = ProbeOptions {
                 slow: complete || state.full_probe_at.is_none_or(|at| at.elapsed() >= FULL_PROBE_INTERVAL),
                 replica_hosts: options.read_replica_hosts,
                 commits: pace.held,
@@ -224,7 +226,7 @@ impl Watch {
         // The connect future is large and rarely needed. Boxing it keeps it out of the memory of every watch.
         let connected = Box::pin(Session::connect(&self.addr, options, &state.known, "baton/watch", budget_ms));
         let session = connected.await?;
-        state.cache = Kept::default();
+        state.cache = ProbeCache::default();
         state.full_probe_at = None;
         Ok(session)
     }
@@ -235,7 +237,7 @@ impl Watch {
         &mut self,
         session: &mut Session,
         state: &mut State,
-        probe: Glance,
+        probe: ProbeOptions,
         options: &Options,
     ) -> Result<Option<Box<Observation>>, SessionError> {
         let now = Arc::clone(&self.now);
@@ -266,7 +268,7 @@ impl Watch {
     }
 
     /// Sends a probe result, and waits if the channel is full.
-    async fn report(&self, look: Look) -> Result<(), mpsc::error::SendError<(ServerAddr, Look)>> {
+    async fn report(&self, look: ProbeResult) -> Result<(), mpsc::error::SendError<(ServerAddr, ProbeResult)>> {
         self.looks.send((self.addr.clone(), look)).await
     }
 
@@ -280,7 +282,7 @@ impl Watch {
 }
 
 /// Waits until the schedule changes and requests urgent probing.
-async fn wait_for_urgent(pace: &mut watch::Receiver<Pace>) {
+async fn wait_for_urgent(pace: &mut watch::Receiver<ProbeSchedule>) {
     while pace.changed().await.is_ok() {
         if pace.borrow_and_update().hurry_ms.is_some() {
             return;
@@ -303,3 +305,7 @@ fn retry_ms(addr: &ServerAddr, attempts: u32, failing_for: Duration) -> u64 {
     (addr, attempts).hash(&mut hasher);
     growing_ms - hasher.finish() % (growing_ms / 4 + 1)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ProbeSchedule as Pace;

@@ -19,7 +19,7 @@ use crate::{
             status::{Exported, Progress},
             validate::Desired,
         },
-        exports::{Export, Wish},
+        exports::{Export, ExportSettings},
         jobs::{Jobs, Outcome},
     },
 };
@@ -141,7 +141,7 @@ async fn progress(
     shared: &Shared,
     key: &ClusterKey,
     uid: &str,
-    spec: &Wish,
+    spec: &ExportSettings,
     export: &Export,
     one: &Quarantined,
 ) -> Progress {

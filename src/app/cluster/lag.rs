@@ -37,7 +37,7 @@ mod tests {
         app::{feed::ClusterResources, pictures::ClusterHandle, tasks::spawn},
         engine::{
             facts::History,
-            picture::{Ask, Picture},
+            picture::{ClusterState, StateRequest},
         },
         testing::snapshot::{Cluster, policy},
     };
@@ -48,9 +48,9 @@ mod tests {
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r1").observation.channels[0].seconds_behind = Some(7200);
-        let picture = Arc::new(Picture::new(cluster.look(), policy(), History::default(), None));
+        let picture = Arc::new(ClusterState::new(cluster.look(), policy(), History::default(), None));
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut received) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<StateRequest>(4);
         registry.open(&key, ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         tokio::spawn(async move {
             while let Some(ask) = received.recv().await {

@@ -8,7 +8,7 @@ use super::{ClusterResources, ROUND};
 use crate::{
     app::tasks::next_round,
     core::{id::ClusterKey, status::ClusterView},
-    engine::{facts::History, picture::Picture},
+    engine::{facts::History, picture::ClusterState},
     k8s::controller::{
         change::Refusal,
         ownership::{Footprint, Observed, Owners, Ownership},
@@ -24,7 +24,7 @@ use crate::{
 pub(super) async fn report(
     owners: Owners,
     key: ClusterKey,
-    mut published: watch::Receiver<Option<Arc<Picture>>>,
+    mut published: watch::Receiver<Option<Arc<ClusterState>>>,
     history: watch::Receiver<History>,
 ) {
     while next_round(&mut published, ROUND).await {

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
-        observation::{FailureKind, Look},
+        observation::{FailureKind, ProbeResult},
         time::Mono,
     },
     telemetry::{
@@ -24,8 +24,8 @@ use crate::{
 pub(super) async fn relay(
     key: ClusterKey,
     metrics: Arc<Metrics>,
-    mut from: mpsc::Receiver<(ServerAddr, Look)>,
-    to: mpsc::Sender<(ServerAddr, Look)>,
+    mut from: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    to: mpsc::Sender<(ServerAddr, ProbeResult)>,
 ) {
     let mut failing = BTreeMap::new();
     while let Some((addr, result)) = from.recv().await {
@@ -39,7 +39,7 @@ pub(super) async fn relay(
 /// Unresponsive servers, each with the kind of its latest failure and the time of its first.
 type Failing = BTreeMap<ServerAddr, (FailureKind, Mono)>;
 
-fn report(cluster: &ClusterKey, metrics: &Metrics, failing: &mut Failing, server: &ServerAddr, result: &Look) {
+fn report(cluster: &ClusterKey, metrics: &Metrics, failing: &mut Failing, server: &ServerAddr, result: &ProbeResult) {
     match result {
         Ok(observation) => {
             Probed { cluster, server, took_ms: observation.took_ms }.emit(metrics);

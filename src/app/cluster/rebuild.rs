@@ -10,7 +10,7 @@ use crate::{
         gtid::GtidSet,
         id::{ClusterKey, ServerAddr},
         observation::Observation,
-        rebuild::{Copying, Plan, Rebuild, Seen},
+        rebuild::{CloneProbe, Copying, Plan, Rebuild},
         status::{ClusterView, Quarantined},
         step::Action,
         time::Mono,
@@ -24,17 +24,17 @@ use crate::{
         controller::validate::Desired,
         exports::Export,
         jobs::{Jobs, Outcome},
-        records::{Records, rebuild::Basis},
+        records::{Records, rebuild::RebuildPreconditions},
     },
     mysql::{
-        clone::{self, Cloner, Now, checks, words},
+        clone::{self, Cloner, Now, probe_error_message, verifies_certificates},
         execute::MysqlServers,
         options::Options,
     },
 };
 
 /// Inputs and clients of the rebuild task.
-pub(super) struct Rebuilds {
+pub(super) struct RebuildAdapter {
     pub(super) shared: Shared,
     pub(super) key: ClusterKey,
     pub(super) records: Records,
@@ -45,7 +45,7 @@ pub(super) struct Rebuilds {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
 }
 
-impl Rebuilds {
+impl RebuildAdapter {
     /// Runs the engine's rebuild task for this cluster.
     pub(super) fn run(self) -> impl Future<Output = ()> + Send {
         let inputs = Inputs { desired: self.desired.clone(), history: self.history.clone(), view: self.view.clone() };
@@ -59,7 +59,7 @@ pub(super) struct Session {
     options: Arc<Options>,
 }
 
-impl RebuildPort for Rebuilds {
+impl RebuildPort for RebuildAdapter {
     type Desired = Arc<Desired>;
     type Session = Session;
 
@@ -80,7 +80,7 @@ impl RebuildPort for Rebuilds {
     }
 
     fn verifies_certificates(&self) -> bool {
-        checks(&self.options.borrow())
+        verifies_certificates(&self.options.borrow())
     }
 
     fn export_job(&self, desired: &Arc<Desired>, entry: &Quarantined) -> Option<String> {
@@ -110,20 +110,21 @@ impl RebuildPort for Rebuilds {
     async fn connect(&self, addr: &ServerAddr) -> Result<Session, String> {
         let (options, clock) = (self.options.borrow().clone(), self.shared.clock.clone());
         let now: Now = Arc::new(move || clock.now());
-        let cloner = Box::pin(Cloner::connect(addr, &options, &now)).await.map_err(|error| words(&error))?;
+        let cloner =
+            Box::pin(Cloner::connect(addr, &options, &now)).await.map_err(|error| probe_error_message(&error))?;
         Ok(Session { cloner, options })
     }
 
     async fn probe(&self, session: &mut Session) -> Result<Box<Observation>, String> {
-        Box::pin(session.cloner.look()).await.map_err(|error| words(&error))
+        Box::pin(session.cloner.probe()).await.map_err(|error| probe_error_message(&error))
     }
 
-    async fn inspect(&self, session: &mut Session, errant: Option<&GtidSet>) -> Result<Seen, String> {
-        Box::pin(session.cloner.seen(errant)).await.map_err(|error| words(&error))
+    async fn inspect(&self, session: &mut Session, errant: Option<&GtidSet>) -> Result<CloneProbe, String> {
+        Box::pin(session.cloner.inspect(errant)).await.map_err(|error| probe_error_message(&error))
     }
 
     async fn clone_status(&self, session: &mut Session) -> Result<Option<Copying>, String> {
-        session.cloner.copying().await.map_err(|error| words(&error))
+        session.cloner.clone_status().await.map_err(|error| probe_error_message(&error))
     }
 
     async fn clone_instance(
@@ -147,7 +148,7 @@ impl RebuildPort for Rebuilds {
     }
 
     async fn restore_super_read_only(&self, session: &mut Session, uuid: &str) -> Result<(), String> {
-        session.cloner.close(uuid).await.map_err(|error| error.to_string())
+        session.cloner.restore_super_read_only(uuid).await.map_err(|error| error.to_string())
     }
 
     async fn persist(
@@ -158,7 +159,7 @@ impl RebuildPort for Rebuilds {
         preconditions: Option<&Preconditions>,
     ) -> Result<(), JournalError> {
         let basis = preconditions.cloned().map(|Preconditions { generation, epoch, primary, record, job, errant }| {
-            Basis { generation, epoch, primary, record, job, extra: errant }
+            RebuildPreconditions { generation, epoch, primary, record, job, extra: errant }
         });
         Box::pin(self.records.rebuild(addr, from, to, basis.as_ref())).await
     }
@@ -173,23 +174,23 @@ impl RebuildPort for Rebuilds {
         record: &str,
         reason: &str,
     ) -> Result<(), JournalError> {
-        Box::pin(self.records.doubt(addr, record, reason)).await
+        Box::pin(self.records.mark_possibly_confirmed(addr, record, reason)).await
     }
 }
 
-impl Servers for Rebuilds {
+impl Servers for RebuildAdapter {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
         Box::pin(self.servers.act(addr, action, budget_ms)).await
     }
 }
 
-impl Leadership for Rebuilds {
+impl Leadership for RebuildAdapter {
     fn leader_until(&self) -> Option<Mono> {
         self.shared.leader_until()
     }
 }
 
-impl Clock for Rebuilds {
+impl Clock for RebuildAdapter {
     fn now(&self) -> Mono {
         self.shared.clock.now()
     }

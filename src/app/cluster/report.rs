@@ -26,15 +26,15 @@ use crate::{
     k8s::{
         controller::{
             ownership::Ownership,
-            show::Shower,
-            status::{Exported, Problem, Progress, Shown},
+            show::StatusWriter,
+            status::{Exported, Problem, Progress, StatusInput},
         },
         records::history::summary,
         routing::Routing,
         switchovers::Switchovers,
     },
     mysql::dialect::quarantine,
-    telemetry::event::{Event, analysis::AnalysisChanged, cluster::ClusterShown, quarantine::QuarantineChanged},
+    telemetry::event::{Event, analysis::AnalysisChanged, cluster::ClusterViewChanged, quarantine::QuarantineChanged},
 };
 
 /// Interval at which the primary Service is read back and compared with the spec.
@@ -52,7 +52,7 @@ const UNMANAGED_GRACE: Duration = Duration::from_secs(3);
 pub(super) struct StatusReporter {
     shared: Shared,
     key: ClusterKey,
-    status: watch::Sender<Option<Shown>>,
+    status: watch::Sender<Option<StatusInput>>,
     was_leader: bool,
     collector: GarbageCollector,
     /// Objects at the time when record progress was last copied into the MysqlSwitchover statuses.
@@ -78,7 +78,7 @@ impl StatusReporter {
     pub(super) fn new(shared: Shared, key: ClusterKey) -> Self {
         let (status, receiver) = watch::channel(None);
         let leadership = shared.clone();
-        let writer = Shower::new(&shared.low_priority_client, &key)
+        let writer = StatusWriter::new(&shared.low_priority_client, &key)
             .with_permits(shared.status_writes.clone())
             .run(receiver, move || leadership.leads());
         Self {
@@ -173,7 +173,7 @@ impl StatusReporter {
                 self.shared.events.cluster(&self.key, &desired.uid, event);
             }
         }
-        ClusterShown { cluster: &self.key, view, before: before.as_ref() }.emit(&self.shared.metrics);
+        ClusterViewChanged { cluster: &self.key, view, before: before.as_ref() }.emit(&self.shared.metrics);
     }
 
     fn publish_status(
@@ -196,7 +196,7 @@ impl StatusReporter {
         let exports = exports.unwrap_or_default();
         let invalid_name = spec.and_then(|spec| spec.invalid_name.clone());
         let routes = invalid_name.map(|message| Problem { category: "InvalidSpec".to_owned(), message }).or(routes);
-        let status = Shown {
+        let status = StatusInput {
             generation: refused.map_or_else(|| spec.and_then(|spec| spec.generation), |refused| refused.generation),
             cluster_name: name
                 .or_else(|| refused.map(|refused| refused.cluster_name.clone()))

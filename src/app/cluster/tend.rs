@@ -59,9 +59,9 @@ impl GarbageCollector {
         }
         past::remove(&api, &surplus(records, name, keep, block_ms, now)).await?;
         let api = Api::namespaced(self.client.clone(), &self.key.namespace);
-        past::remove(&api, &past::surplus(&switchovers::over(switchovers, name), keep, now)).await?;
+        past::remove(&api, &past::surplus(&switchovers::finished_switchovers(switchovers, name), keep, now)).await?;
         let api = Api::namespaced(self.client.clone(), &self.key.namespace);
-        past::remove(&api, &past::surplus(&operations::over(operations, name), keep, now)).await
+        past::remove(&api, &past::surplus(&operations::finished_operations(operations, name), keep, now)).await
     }
 }
 

@@ -23,7 +23,7 @@ use crate::{
         },
         lease::{Elector, Settings},
     },
-    mysql::{look::Beside, options::Account},
+    mysql::{look::CheckResults, options::Account},
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},
 };
 
@@ -79,7 +79,11 @@ async fn probe_task_is_restarted_after_a_panic() {
     });
     let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)));
     let addr: ServerAddr = "127.0.0.1:1".parse().unwrap();
-    let watching = Watching { servers: [(addr.clone(), 100)].into(), answer_ms: 100, ..Watching::default() };
+    let watching = ClusterProbeSchedule {
+        servers: [(addr.clone(), 100)].into(),
+        answer_ms: 100,
+        ..ClusterProbeSchedule::default()
+    };
     let (_watching, watching) = watch::channel(watching);
     let (probes, mut seen) = mpsc::channel(PROBE_QUEUE);
     let newest = watch::Sender::new(Epoch(0));
@@ -194,7 +198,7 @@ async fn rebuild_can_use_the_replication_account_read_from_a_replica() {
     let unnamed = Options { replication: None, ..feed::options(&unreachable_spec().await.connect) };
     let servers = MysqlServers::new(watch::channel(Arc::new(unnamed)).1, Arc::new(|| Mono(1)));
     assert!(!servers.has_account());
-    let mut beside = Beside::default();
+    let mut beside = CheckResults::default();
     beside.account.note(Some(Account { user: "repl".to_owned(), password: "repl".into() }));
     servers.note(&addr("r1"), beside);
     assert!(servers.has_account());

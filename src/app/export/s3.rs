@@ -16,7 +16,7 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use tokio::{fs::File, io::AsyncReadExt};
 
-use super::{Manifest, Order, SaveError, at, hex};
+use super::{ExportJobError, ExportRequest, Manifest, at, hex};
 use crate::mysql::options::Pem;
 
 /// Size of the parts in which a file is uploaded and read back, in bytes. S3 allows 10,000 parts, which is more than
@@ -61,9 +61,9 @@ impl Bucket {
     /// Creates a client for the bucket. Sends no request yet.
     ///
     /// # Errors
-    /// [`SaveError::Bucket`] if the settings or credentials are malformed.
-    pub(super) fn open(&self) -> Result<Store<'_>, SaveError> {
-        let bucket_error = |reason: String| SaveError::Bucket { place: format!("s3://{}", self.name), reason };
+    /// [`ExportJobError::Bucket`] if the settings or credentials are malformed.
+    pub(super) fn open(&self) -> Result<Store<'_>, ExportJobError> {
+        let bucket_error = |reason: String| ExportJobError::Bucket { place: format!("s3://{}", self.name), reason };
         // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
         drop(ring::default_provider().install_default());
         let http = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
@@ -130,8 +130,8 @@ impl Store<'_> {
     /// intact.
     ///
     /// # Errors
-    /// [`SaveError::Bucket`].
-    pub(super) async fn existing(&self, order: &Order) -> Result<Option<Manifest>, SaveError> {
+    /// [`ExportJobError::Bucket`].
+    pub(super) async fn existing(&self, order: &ExportRequest) -> Result<Option<Manifest>, ExportJobError> {
         let Some(manifest) = self.manifest(order).await?.filter(|manifest| order.matches(manifest)) else {
             return Ok(None);
         };
@@ -141,8 +141,8 @@ impl Store<'_> {
     /// Uploads the binary log and the manifest from the directory of `order`, and verifies both.
     ///
     /// # Errors
-    /// [`SaveError::Bucket`], [`SaveError::File`].
-    pub(super) async fn put(&self, order: &Order, manifest: &Manifest) -> Result<(), SaveError> {
+    /// [`ExportJobError::Bucket`], [`ExportJobError::File`].
+    pub(super) async fn put(&self, order: &ExportRequest, manifest: &Manifest) -> Result<(), ExportJobError> {
         let differs =
             |name: &str| self.bucket_error(name, "the uploaded object differs from the local file".to_owned());
         self.upload(&order.folder.join(&manifest.file), &manifest.file).await?;
@@ -163,7 +163,7 @@ impl Store<'_> {
     }
 
     /// Downloads the manifest. Returns `None` if it is missing, too large or malformed.
-    async fn manifest(&self, order: &Order) -> Result<Option<Manifest>, SaveError> {
+    async fn manifest(&self, order: &ExportRequest) -> Result<Option<Manifest>, ExportJobError> {
         let name = order.file("json");
         let text = async {
             let found = self.store.get(&self.bucket.object(&name)).await?;
@@ -179,7 +179,7 @@ impl Store<'_> {
     }
 
     /// Checks whether the bucket has the binary log of `manifest`, with the expected size and SHA-256.
-    async fn verify(&self, manifest: &Manifest) -> Result<bool, SaveError> {
+    async fn verify(&self, manifest: &Manifest) -> Result<bool, ExportJobError> {
         let key = self.bucket.object(&manifest.file);
         let read = async {
             let mut hash = Sha256::new();
@@ -201,7 +201,7 @@ impl Store<'_> {
     }
 
     /// Uploads a file with a multipart upload, so that the object appears only when it is complete.
-    async fn upload(&self, path: &Path, name: &str) -> Result<(), SaveError> {
+    async fn upload(&self, path: &Path, name: &str) -> Result<(), ExportJobError> {
         let bucket_error = |error: Error| self.bucket_error(name, short_message(&error));
         let mut file = File::open(path).await.map_err(at(path))?;
         let mut upload = self.store.put_multipart(&self.bucket.object(name)).await.map_err(bucket_error)?;
@@ -214,8 +214,8 @@ impl Store<'_> {
         sent
     }
 
-    fn bucket_error(&self, name: &str, reason: String) -> SaveError {
-        SaveError::Bucket { place: self.bucket.place(name), reason }
+    fn bucket_error(&self, name: &str, reason: String) -> ExportJobError {
+        ExportJobError::Bucket { place: self.bucket.place(name), reason }
     }
 }
 
@@ -223,8 +223,8 @@ async fn send(
     file: &mut File,
     path: &Path,
     upload: &mut dyn MultipartUpload,
-    bucket_error: impl Fn(Error) -> SaveError,
-) -> Result<(), SaveError> {
+    bucket_error: impl Fn(Error) -> ExportJobError,
+) -> Result<(), ExportJobError> {
     loop {
         let mut part = Vec::new();
         file.take(PART_SIZE).read_to_end(&mut part).await.map_err(at(path))?;

@@ -8,15 +8,15 @@ use crate::{
     api::LABEL_FLEET,
     app::Shared,
     core::{
-        fleet::{Inventory, Problems, farewell},
+        fleet::{Inventory, Problems, decide_pruning},
         id::ClusterKey,
         reason::Reason,
         time::Mono,
     },
     engine::ports::Clock,
     k8s::fleets::{
-        Fleet, Fleets, Found,
-        members::{Member, Members, twice, yaml_boolean_problem},
+        Fleet, Fleets, SyncResult,
+        members::{Member, Members, inventory_field_in, yaml_boolean_problem},
     },
 };
 
@@ -29,7 +29,7 @@ pub(super) struct FleetController {
     /// continuously seen it missing.
     missing: BTreeMap<String, Mono>,
     /// Result that was last written to the fleet's status, with the generation it applies to.
-    reported: Option<(Option<i64>, Found)>,
+    reported: Option<(Option<i64>, SyncResult)>,
 }
 
 impl FleetController {
@@ -54,7 +54,7 @@ impl FleetController {
     }
 
     /// Reads the inventory and brings the clusters in line with it. A failure restarts the pruning delay.
-    async fn sync(&mut self, fleet: &Fleet) -> Result<Found, Found> {
+    async fn sync(&mut self, fleet: &Fleet) -> Result<SyncResult, SyncResult> {
         let missing = std::mem::take(&mut self.missing);
         validate(fleet).map_err(|problem| failure("InvalidTemplate", problem))?;
 
@@ -69,7 +69,7 @@ impl FleetController {
 
         let mut problems = self.apply(fleet, &inventory, &existing).await;
         let missing = self.prune(fleet, &inventory, &existing, &missing, &mut problems).await;
-        let found = Found {
+        let found = SyncResult {
             clusters: Some(inventory.clusters.len()),
             missing,
             reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
@@ -114,7 +114,8 @@ impl FleetController {
     ) -> usize {
         let ours = existing.iter().filter(|(_, member)| member.ours);
         let present = ours.map(|(name, member)| (name.clone(), member.ready)).collect();
-        let plan = farewell(inventory, &present, missing, problems.count(), &fleet.prune(), self.shared.clock.now());
+        let plan =
+            decide_pruning(inventory, &present, missing, problems.count(), &fleet.prune(), self.shared.clock.now());
         self.missing = plan.missing;
         let mut remaining = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
         for (name, member) in plan.remove.iter().filter_map(|name| Some((name, existing.get(name)?))) {
@@ -134,8 +135,8 @@ impl FleetController {
     }
 
     /// Writes the fleet's status, and returns whether that succeeded.
-    async fn write_status(&self, fleet: &Fleet, found: Option<&Found>) -> bool {
-        let result = self.fleets.show(fleet, found).await;
+    async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> bool {
+        let result = self.fleets.write_status(fleet, found).await;
         result
             .inspect_err(
                 |error| tracing::warn!(fleet = %fleet.key(), %error, "failed to write the status of the MysqlFleet"),
@@ -148,7 +149,7 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
     if let Some(excess) = fleet.excess() {
         return Err(excess.to_owned());
     }
-    if let Some(field) = twice(fleet.template()) {
+    if let Some(field) = inventory_field_in(fleet.template()) {
         return Err(format!(
             "template.{field} must not be set, because the inventory determines it; remove it from spec.template"
         ));
@@ -156,11 +157,11 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
     yaml_boolean_problem(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
 }
 
-fn failure(reason: &'static str, problem: String) -> Found {
-    Found { problems: vec![problem], reason, ..Found::default() }
+fn failure(reason: &'static str, problem: String) -> SyncResult {
+    SyncResult { problems: vec![problem], reason, ..SyncResult::default() }
 }
 
-fn log(fleet: &Fleet, found: &Found) {
+fn log(fleet: &Fleet, found: &SyncResult) {
     let (key, clusters) = (fleet.key(), found.clusters.unwrap_or_default());
     for warning in &found.warnings {
         tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");

@@ -22,7 +22,7 @@ use crate::{
         recovery::Recovery,
     },
     engine::ports::JournalError,
-    k8s::{jobs::Outcome, records::hooks::Ran},
+    k8s::{jobs::Outcome, records::hooks::HookRunState},
     telemetry::event::{Event, hook::HookEnded},
 };
 
@@ -50,7 +50,7 @@ impl HookRunner {
         context: Arc<HookContext>,
         updates: watch::Receiver<Recovery>,
         outcomes: watch::Sender<Vec<Outcome>>,
-        runs: Vec<Ran>,
+        runs: Vec<HookRunState>,
     ) -> Self {
         let now = Instant::now();
         let runs = runs.into_iter().map(RunState::new).collect();
@@ -129,8 +129,9 @@ impl HookRunner {
         }
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (runs, done) = self.ends();
-        let required =
-            |index: &usize| hook::happened(recovery, runs[*index].on) && !hook::moot(&configured, &runs, &done, *index);
+        let required = |index: &usize| {
+            hook::happened(recovery, runs[*index].on) && !hook::is_canceled(&configured, &runs, &done, *index)
+        };
         let required: Vec<_> = (0..runs.len()).filter(required).collect();
         let all = required.iter().all(|index| done[*index].is_some());
         if all {
@@ -139,10 +140,10 @@ impl HookRunner {
         }
         let ran: Vec<_> = required.iter().map(|index| self.runs[*index].ran.clone()).collect();
         let written = match &recovery.switchover {
-            _ if recorded => self.context.records.ran(recovery, &ran).await,
+            _ if recorded => self.context.records.save_hook_runs(recovery, &ran).await,
             // Write to the MysqlSwitchover only after all runs have finished. The switchover may be waiting for the
             // next hook, which the write must not delay.
-            Some(request) if all => self.context.switchovers.ran(request, &ran).await,
+            Some(request) if all => self.context.switchovers.save_hook_runs(request, &ran).await,
             _ => Ok(()),
         };
         match written {
@@ -195,7 +196,7 @@ impl HookRunner {
         self.is_blocking(run) && self.begun.is_some_and(|begun| begun.elapsed() + REPORT_MARGIN >= blocking_timeout())
     }
 
-    fn report(&self, recovery: &Recovery, ran: &Ran) {
+    fn report(&self, recovery: &Recovery, ran: &HookRunState) {
         let HookContext { shared, key, desired, .. } = &*self.context;
         let result = match &ran.outcome {
             Outcome::Failed(reason) => Err(reason.as_str()),

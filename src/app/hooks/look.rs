@@ -8,19 +8,19 @@ use tokio::time::Instant;
 use super::{HookContext, unrecorded::event_id};
 use crate::{
     core::{
-        hook::{self, Run, variables::About},
+        hook::{self, Run, variables::VariableSource},
         id::ServerAddr,
         recovery::Recovery,
     },
     engine::ports::Clock,
     k8s::{
         controller::validate::Desired,
-        hooks::{Occasion, outlived, refusal, template},
+        hooks::{HookInvocation, job_may_have_expired, refusal, template},
         jobs::{
             Jobs, Outcome,
-            said::{Log, Told},
+            said::{Log, PodResult},
         },
-        records::hooks::Ran,
+        records::hooks::HookRunState,
     },
 };
 
@@ -30,7 +30,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// State of one hook run.
 #[derive(Debug, Clone)]
 pub(super) struct RunState {
-    pub(super) ran: Ran,
+    pub(super) ran: HookRunState,
     /// Time at which the pods were last queried. `pod_message` keeps the reason why they failed or do not start,
     /// because the pods may be gone by the time the Job fails.
     pods_polled_at: Instant,
@@ -43,7 +43,7 @@ pub(super) struct RunState {
 }
 
 impl RunState {
-    pub(super) fn new(ran: Ran) -> Self {
+    pub(super) fn new(ran: HookRunState) -> Self {
         Self { ran, pods_polled_at: Instant::now(), pod_message: None, had_pod: false, refused: None, unread: None }
     }
 
@@ -103,11 +103,11 @@ impl RunState {
             ("", None) => (context.key.name.as_str(), event_id(recovery)),
             (record, _) => (record, recovery.epoch.to_string()),
         };
-        let occasion = Occasion { key: &context.key, uid: &desired.uid, record, mark: &event_id, run: &run };
+        let occasion = HookInvocation { key: &context.key, uid: &desired.uid, record, mark: &event_id, run: &run };
         let jobs = Jobs::new(&context.shared.client, settings.setup.clone());
         // A hook runs at most once (I10). Do not create the Job if it is known to have existed, or if the event is so
         // old that the Job may have been deleted.
-        let existed = self.ran.job.is_some() || outlived(recovery, run.on, context.shared.clock.wall_ms());
+        let existed = self.ran.job.is_some() || job_may_have_expired(recovery, run.on, context.shared.clock.wall_ms());
         let create = async || {
             let pod = template(&context.shared.client, &context.key, hook).await?;
             let variables = variables(context, &desired, recovery, &run);
@@ -136,8 +136,10 @@ impl RunState {
         match found {
             Ok((outcome, uid)) => {
                 let blocking = hook::gates(&desired.policy.hooks, &run);
-                let redacted = |pods: Told| Told { said: pods.said.map(|said| desired.connect.redact(&said)), ..pods };
-                let pods = async { Some(jobs.told(&context.key.namespace, uid.as_deref()?).await?.map(redacted)) };
+                let redacted =
+                    |pods: PodResult| PodResult { said: pods.said.map(|said| desired.connect.redact(&said)), ..pods };
+                let pods =
+                    async { Some(jobs.pod_result(&context.key.namespace, uid.as_deref()?).await?.map(redacted)) };
                 (Some(occasion.job()), self.refine(outcome, blocking, pods).await)
             }
             Err(error) if error.is_refusal() => (None, Outcome::Failed(error.to_string())),
@@ -154,7 +156,7 @@ impl RunState {
         &mut self,
         outcome: Outcome,
         blocking: bool,
-        pods: impl Future<Output = Option<Result<Told, String>>>,
+        pods: impl Future<Output = Option<Result<PodResult, String>>>,
     ) -> Outcome {
         // A running Job has a pod, even if that pod is deleted before it is queried.
         self.had_pod |= outcome == Outcome::Running;
@@ -164,12 +166,12 @@ impl RunState {
         }
         self.pods_polled_at = Instant::now();
         match pods.await {
-            Some(Ok(Told { succeeded: true, said, log })) if ended(&outcome) != Some(false) => {
+            Some(Ok(PodResult { succeeded: true, said, log })) if ended(&outcome) != Some(false) => {
                 self.unread = log.filter(|_| said.is_none());
                 self.ran.said = said;
                 return Outcome::Succeeded;
             }
-            Some(Ok(Told { said, .. })) => {
+            Some(Ok(PodResult { said, .. })) => {
                 self.had_pod = true;
                 self.pod_message = said.or(self.pod_message.take());
             }
@@ -214,7 +216,7 @@ fn variables(context: &HookContext, desired: &Desired, recovery: &Recovery, run:
     let new = recovery.new_primary.as_ref().or(recovery.candidate.as_ref());
     let successor = servers().find(|server| Some(&server.addr) == new).and_then(|server| server.alias.clone());
     let queried = view.and_then(|view| view.domain.as_deref());
-    let about = About {
+    let about = VariableSource {
         namespace: &context.key.namespace,
         cluster: &context.key.name,
         domain: desired.domain.as_deref().or(queried).unwrap_or_default(),
@@ -239,7 +241,8 @@ mod tests {
     #[tokio::test]
     async fn pod_creation_error_is_reported_only_if_the_job_never_had_a_pod() {
         let late = || Outcome::Failed("too late".to_owned());
-        let pod = |said: Option<&str>| Some(Ok(Told { succeeded: false, said: said.map(str::to_owned), log: None }));
+        let pod =
+            |said: Option<&str>| Some(Ok(PodResult { succeeded: false, said: said.map(str::to_owned), log: None }));
         for (job, pod, expected) in [
             (Outcome::Pending, None, "exceeded quota (too late)"),
             (Outcome::Running, None, "too late"),
@@ -247,7 +250,7 @@ mod tests {
             (late(), pod(Some("no such host")), "no such host (too late)"),
         ] {
             let run = Run { hook: "ask".to_owned(), on: hook::Event::PreFailover };
-            let mut state = RunState::new(Ran::fresh(run));
+            let mut state = RunState::new(HookRunState::fresh(run));
             state.refine(job.clone(), true, ready(pod.clone())).await;
             let refused = ready(Some(Err("exceeded quota".to_owned())));
             let outcome = state.refine(late(), true, refused).await;

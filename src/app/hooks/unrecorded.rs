@@ -11,7 +11,7 @@ use crate::{
     core::{
         hook::{self, Event},
         id::ServerAddr,
-        recovery::{Cause, Part, Phase, Recovery, RecoveryKind, SWITCHOVER, Switchover},
+        recovery::{Cause, FailedRole, Phase, Recovery, RecoveryKind, SWITCHOVER, Switchover},
         request::Request,
         status::AnalysisView,
         switchover::{Check, Checked},
@@ -41,7 +41,9 @@ impl Hooks {
     pub(super) fn refused(&self, objects: &Objects) -> BTreeSet<String> {
         let primary = self.context.view.borrow().as_ref().and_then(|view| view.primary.clone());
         let mut followed = BTreeSet::new();
-        for refused in switchovers::untold(&objects.switchovers, &self.context.key.name, Timestamp::now()) {
+        for refused in
+            switchovers::refusals_awaiting_hooks(&objects.switchovers, &self.context.key.name, Timestamp::now())
+        {
             let Some(from) = refused.from.clone().or_else(|| primary.clone()) else { continue };
             let mut recovery =
                 self.switchover(&refused.request, &from, refused.to.as_ref(), Event::PostUnsuccessfulFailover);
@@ -69,7 +71,7 @@ impl Hooks {
     fn unrecorded(&self, cause: Cause, on: Event) -> Recovery {
         let desired = self.context.desired.borrow();
         let hooks = hook::runs(&desired.policy.hooks, |event| event == on);
-        Recovery { hooks, ..Recovery::intent(Part::Primary, desired.epoch, &self.context.shared.identity, cause) }
+        Recovery { hooks, ..Recovery::intent(FailedRole::Primary, desired.epoch, &self.context.shared.identity, cause) }
     }
 
     /// Runs the `OnFailureDetection` hooks for each failure whose failover is blocked by the spec or by the cooldown.

@@ -22,7 +22,7 @@ use crate::{
         membership::Membership,
         observation::{Failure, FailureKind, Observation, Receiver},
         policy::{Detection, Tier},
-        recovery::{Hold, Recovery},
+        recovery::{JobReservation, Recovery},
         step::{Action, ActionError},
         time::Mono,
     },
@@ -30,13 +30,13 @@ use crate::{
         cluster::{Cluster, Inputs, Outputs},
         facts::{Desired, History},
         ports::{Clock, Journal, JournalError, Leadership, NoJobs, Servers},
-        turns::{AT_ONCE, Turn, Turns},
-        watching::Watching,
+        turns::{CONCURRENT_RECOVERIES_MAX, RecoveryLimiter, RecoveryPermit},
+        watching::ClusterProbeSchedule,
     },
     k8s::{
-        controller::{show::Shower, status::Shown},
+        controller::{show::StatusWriter, status::StatusInput},
         records::Records,
-        routing::{Part, Routing, Wish},
+        routing::{Routing, ServiceConfig, ServiceRole},
     },
     testing::{
         api_server::{ApiServer, Verb},
@@ -173,7 +173,7 @@ struct FakePorts {
     servers: Mutex<snapshot::Cluster>,
     records: Records,
     routing: Routing,
-    turns: Turns,
+    turns: RecoveryLimiter,
     seen: Arc<Measurements>,
 }
 
@@ -227,12 +227,12 @@ impl Servers for FakePorts {
 }
 
 impl Journal for FakePorts {
-    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
+    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         let mut wanted = self.seen.wanted.lock().unwrap();
         if !wanted.contains(&self.number) {
             wanted.push(self.number);
         }
-        self.turns.ask(cluster, priority, now)
+        self.turns.try_acquire(cluster, priority, now)
     }
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let open = self.seen.open.fetch_add(1, Ordering::SeqCst) + 1;
@@ -242,7 +242,7 @@ impl Journal for FakePorts {
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
         Box::pin(self.records.save(recovery)).await
     }
-    async fn claim(&self, name: &str, executor: &str, over: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, name: &str, executor: &str, over: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         Box::pin(self.records.claim(name, executor, over)).await
     }
     async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
@@ -310,7 +310,7 @@ fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
     let (desired, desired_receiver) = watch::channel(desired);
     let (history, history_receiver) = watch::channel(History::default());
     let (view_sender, mut view) = watch::channel(None);
-    let (watching, _) = watch::channel(Watching::default());
+    let (watching, _) = watch::channel(ClusterProbeSchedule::default());
     let inputs = Inputs {
         looks: looks_receiver,
         desired: desired_receiver,
@@ -318,7 +318,7 @@ fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
         asks: mpsc::channel(1).1,
     };
     let (shown, shown_receiver) = watch::channel(None);
-    let shower = Shower::new(&low_priority_client(client), &key);
+    let shower = StatusWriter::new(&low_priority_client(client), &key);
     tokio::spawn(shower.run(shown_receiver, || true));
     let ports = Arc::new(ports);
     let outputs = Outputs { view: view_sender, watching, picture: watch::Sender::default() };
@@ -347,8 +347,8 @@ fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
     });
 }
 
-fn status(key: &ClusterKey, view: crate::core::status::ClusterView) -> Shown {
-    Shown {
+fn status(key: &ClusterKey, view: crate::core::status::ClusterView) -> StatusInput {
+    StatusInput {
         generation: None,
         cluster_name: key.name.clone(),
         domain: None,
@@ -366,11 +366,11 @@ fn status(key: &ClusterKey, view: crate::core::status::ClusterView) -> Shown {
 #[tokio::test(start_paused = true)]
 async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order_and_in_time() {
     let server = ApiServer::new();
-    let (client, turns, seen) = (client(&server), Turns::default(), Arc::new(Measurements::default()));
+    let (client, turns, seen) = (client(&server), RecoveryLimiter::default(), Arc::new(Measurements::default()));
     let start = Instant::now();
     for number in 0..CLUSTERS {
         let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{number:02}") };
-        let wish = Wish { service: format!("s{number}"), port: 3306, part: Part::Primary };
+        let wish = ServiceConfig { service: format!("s{number}"), port: 3306, part: ServiceRole::Primary };
         let ports = FakePorts {
             number,
             start,
@@ -401,14 +401,14 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     );
     assert!(took < Duration::from_secs(15), "{summary}");
     let most = seen.most.load(Ordering::SeqCst);
-    assert!(most <= AT_ONCE, "{most} at once: {summary}");
+    assert!(most <= CONCURRENT_RECOVERIES_MAX, "{most} at once: {summary}");
     // The first clusters must not be delayed by all the others, and no cluster may be overtaken by many that asked
     // later.
     assert!(recovered[0].1 < 4000, "{summary}");
     for (place, (number, _)) in recovered.iter().enumerate() {
         let asked = wanted.iter().position(|other| other == number).unwrap();
         assert!(
-            place <= asked + AT_ONCE,
+            place <= asked + CONCURRENT_RECOVERIES_MAX,
             "cluster {number} requested a permit at position {asked} and recovered at position {place}: {summary}"
         );
     }

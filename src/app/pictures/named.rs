@@ -12,9 +12,9 @@ use crate::{
     },
     http::orchestrator::{
         Clusters,
-        cluster::{By, Cluster, ambiguous},
+        cluster::{Cluster, NameMatch, ambiguous},
     },
-    k8s::controller::validate::{cluster_name, told},
+    k8s::controller::validate::{cluster_name, listed_addresses},
 };
 
 impl ApiBackend {
@@ -46,26 +46,28 @@ impl ApiBackend {
     /// Checks whether `name` should resolve to the `managed` clusters instead of the unmanaged one. That is the case if
     /// the name is a server address, if the unmanaged cluster was rejected for a duplicate name, or if an older managed
     /// cluster has that name.
-    fn is_overridden(&self, unserved: &ClusterKey, by: By, name: &str, managed: &[ClusterKey]) -> bool {
+    fn is_overridden(&self, unserved: &ClusterKey, by: NameMatch, name: &str, managed: &[ClusterKey]) -> bool {
         let refusal = self.registry.refused(unserved).and_then(|resources| resources.refusal);
         let duplicate = refusal.is_some_and(|refusal| Reason::DuplicateClusterName.is(&refusal.problem.category));
         let known = self.known.borrow();
         let created = |key| known.get(key).and_then(|object| object.metadata.creation_timestamp.as_ref());
         let has_name = |key| known.get(key).is_some_and(|object| cluster_name(object) == name);
         let older = |key| created(key).zip(created(unserved)).is_some_and(|(managed, other)| managed.0 < other.0);
-        by == By::Server || duplicate || managed.iter().any(|key| has_name(key) && older(key))
+        by == NameMatch::Server || duplicate || managed.iter().any(|key| has_name(key) && older(key))
     }
 
     /// Returns the most specific kind of match for `name`, with the clusters that match in that way. `None` if no
     /// cluster matches.
-    fn matching(&self, name: &str) -> Option<(By, Vec<ClusterKey>)> {
+    fn matching(&self, name: &str) -> Option<(NameMatch, Vec<ClusterKey>)> {
         let known = self.known.borrow();
-        let by = |key: &ClusterKey, object| self.match_kind(key, cluster_name(object) == name, || told(object), name);
+        let by = |key: &ClusterKey, object| {
+            self.match_kind(key, cluster_name(object) == name, || listed_addresses(object), name)
+        };
         let named = known.iter().filter_map(|(key, object)| Some((by(key, object)?, key.clone())));
         // A MysqlCluster that cannot be parsed can only match by its object name.
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
         let unreadable = unreadable.filter(|key| key.name == name && !known.contains_key(key));
-        let mut found: Vec<_> = named.chain(unreadable.map(|key| (By::Name, key))).collect();
+        let mut found: Vec<_> = named.chain(unreadable.map(|key| (NameMatch::Name, key))).collect();
         // An object that has never been served takes no name from a cluster of another namespace. One that has been served
         // keeps the name ambiguous, or its scripts would suddenly act on the other cluster.
         let was_managed = |key: &ClusterKey| {
@@ -98,17 +100,20 @@ impl ApiBackend {
         has_name: bool,
         listed_servers: impl FnOnce() -> Vec<ServerAddr>,
         name: &str,
-    ) -> Option<By> {
+    ) -> Option<NameMatch> {
         let handle = self.registry.handle(key);
         let desired = handle.as_ref().and_then(|handle| handle.resources.borrow().desired.clone());
         let has_name = has_name || desired.as_ref().is_some_and(|desired| desired.policy.cluster_name == name);
         let names = (key, desired.as_ref().and_then(|desired| desired.registered.alias.as_deref()));
         let view = handle.as_ref().map(|handle| handle.view.borrow());
         match view.as_deref() {
-            Some(Some(view)) => {
-                By::of_cluster(name, names, has_name, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
-            }
-            _ => By::of_cluster(name, names, has_name, &listed_servers()),
+            Some(Some(view)) => NameMatch::of_cluster(
+                name,
+                names,
+                has_name,
+                view.servers.iter().map(|one| &one.addr).chain(&view.primary),
+            ),
+            _ => NameMatch::of_cluster(name, names, has_name, &listed_servers()),
         }
     }
 }

@@ -51,20 +51,20 @@ fn open(
     backend: &ApiBackend,
     name: &str,
     resources: ClusterResources,
-) -> (watch::Sender<Option<ClusterView>>, mpsc::Receiver<Ask>) {
+) -> (watch::Sender<Option<ClusterView>>, mpsc::Receiver<StateRequest>) {
     let ((view_sender, view), (queries, received)) = (watch::channel(None), mpsc::channel(1));
     backend.registry.open(&key(name), ClusterHandle::new(view, queries, watch::channel(resources).1));
     (view_sender, received)
 }
 
 /// Returns a cluster state with the snapshot time `at`.
-fn picture(at: Mono) -> Arc<Picture> {
+fn picture(at: Mono) -> Arc<ClusterState> {
     let snapshot = snapshot::Cluster::primary_and_replicas(1).look();
-    Arc::new(Picture::new(Snapshot { at, ..snapshot }, policy(), History::default(), None))
+    Arc::new(ClusterState::new(Snapshot { at, ..snapshot }, policy(), History::default(), None))
 }
 
 /// Spawns a fake cluster task that responds to every request with `picture`.
-fn respond(mut received: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
+fn respond(mut received: mpsc::Receiver<StateRequest>, picture: Arc<ClusterState>) {
     tokio::spawn(async move {
         while let Some(ask) = received.recv().await {
             drop(ask.send(picture.clone()));
@@ -210,7 +210,7 @@ async fn name_of_an_unmanaged_cluster_does_not_resolve_to_another() {
     let (_view_sender, received) = open(&backend, "shop-eu", ClusterResources::default());
     let mut seen = snapshot::Cluster::default();
     seen.add("shop-eu-1");
-    respond(received, Arc::new(Picture::new(seen.look(), policy(), History::default(), None)));
+    respond(received, Arc::new(ClusterState::new(seen.look(), policy(), History::default(), None)));
     let request = Request::get("/api/master/shop").body(Body::empty()).unwrap();
     let response = router(Arc::new(backend)).oneshot(request).await.unwrap();
     let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
@@ -225,7 +225,7 @@ async fn standby_waits_for_a_fresh_probe_after_a_change() {
     let probed_at = |at: Mono| {
         let mut seen = snapshot::Cluster::primary_and_replicas(1).look();
         seen.servers.get_mut(&servers[0]).unwrap().last.as_mut().unwrap().at = at;
-        Arc::new(Picture::new(seen, policy(), History::default(), None))
+        Arc::new(ClusterState::new(seen, policy(), History::default(), None))
     };
     let task = async {
         for at in [before, before.plus_ms(60_000)] {

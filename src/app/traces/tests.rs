@@ -2,7 +2,13 @@
 
 use std::{collections::VecDeque, sync::Mutex};
 
-use axum::{Router, body::Bytes, extract::State, http::HeaderMap, http::StatusCode, routing::post};
+use axum::{
+    Router,
+    body::Bytes,
+    extract::State,
+    http::{HeaderMap, StatusCode},
+    routing::post,
+};
 use serde_json::json;
 
 use super::*;

@@ -154,7 +154,7 @@ pub(super) struct Status {
     print: OutputFlag,
 }
 
-impl From<Status> for status::Ask {
+impl From<Status> for status::StatusArgs {
     fn from(args: Status) -> Self {
         Self { cluster: args.cluster, everywhere: args.all_namespaces, output: args.print.output() }
     }
@@ -185,7 +185,7 @@ pub(super) struct Switchover {
     print: OutputFlag,
 }
 
-impl From<Switchover> for switchover::Ask {
+impl From<Switchover> for switchover::SwitchoverArgs {
     fn from(args: Switchover) -> Self {
         Self {
             wait: args.progress.wait(),
@@ -226,7 +226,7 @@ pub(super) struct Failover {
     print: OutputFlag,
 }
 
-impl From<Failover> for failover::Ask {
+impl From<Failover> for failover::FailoverArgs {
     fn from(args: Failover) -> Self {
         Self {
             wait: args.progress.wait(),
@@ -255,9 +255,9 @@ pub(super) struct Pause {
 }
 
 impl Pause {
-    pub(super) fn into_args(self, paused: bool) -> pause::Ask {
+    pub(super) fn into_args(self, paused: bool) -> pause::PauseArgs {
         let (wait, output) = (self.waiting.wait(), self.print.output());
-        pause::Ask { cluster: self.cluster, paused, reason: self.reason, wait, output }
+        pause::PauseArgs { cluster: self.cluster, paused, reason: self.reason, wait, output }
     }
 }
 
@@ -283,7 +283,7 @@ pub(super) struct Maintenance {
     print: OutputFlag,
 }
 
-impl From<Maintenance> for maintenance::Ask {
+impl From<Maintenance> for maintenance::MaintenanceArgs {
     fn from(args: Maintenance) -> Self {
         Self {
             wait: args.waiting.wait(),
@@ -308,7 +308,7 @@ pub(super) struct Ack {
     print: OutputFlag,
 }
 
-impl From<Ack> for ack::Ask {
+impl From<Ack> for ack::AckArgs {
     fn from(args: Ack) -> Self {
         let (wait, output) = (args.waiting.wait(), args.print.output());
         Self { target: args.target, comment: args.comment, wait, output }

@@ -119,7 +119,7 @@ impl Server {
         };
         let router = Router::new().fallback_service(MapRequestLayer::new(logged_in).layer(router));
         // Strip the prefix before the access check, which expects paths without it.
-        self.serve(orchestrator::below(prefix, access.guard(router)), CONNECTIONS, stop).await;
+        self.serve(orchestrator::with_prefix(prefix, access.guard(router)), CONNECTIONS, stop).await;
     }
 
     /// Serves `router` without authentication. The connection limit is higher than the API's, because clients that hold
@@ -229,7 +229,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        http::access::{Method, Power, tests::Names},
+        http::access::{Method, WriteAccess, tests::Names},
         testing::{folder::Folder, process::run},
     };
 
@@ -287,7 +287,7 @@ mod tests {
     async fn idle_connections_without_a_login_make_room_for_clients() {
         let server = Server::bind("127.0.0.1:0".parse().unwrap(), None).await.unwrap();
         let address = server.address().unwrap();
-        let access = Access::new(Method::None, Power::default(), Arc::new(Names)).unwrap();
+        let access = Access::new(Method::None, WriteAccess::default(), Arc::new(Names)).unwrap();
         tokio::spawn(server.run(access, "", Router::new().fallback(|| async {}), CancellationToken::new()));
         let connect = async || TcpStream::connect(address).await.unwrap();
         let status = async |stream: &mut TcpStream, host: &str| {
@@ -339,7 +339,7 @@ mod tests {
         let files = Files { folder: folder.to_owned(), client_ca: Some(folder.join("ca.crt")) };
         let server = Server::bind("127.0.0.1:0".parse().unwrap(), Some(files)).await.unwrap();
         let (address, stop) = (server.address().unwrap(), CancellationToken::new());
-        let access = Access::new(Method::Certificate, Power::default(), Arc::new(Names)).unwrap();
+        let access = Access::new(Method::Certificate, WriteAccess::default(), Arc::new(Names)).unwrap();
         let router = Router::new().fallback(|| async { "clusters" });
         let served = tokio::spawn(server.run(access, "", router, stop.clone()));
         for (user, status) in [(Some("ann"), "200 OK"), (Some("nameless"), "403 Forbidden"), (None, "403 Forbidden")] {

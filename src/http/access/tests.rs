@@ -18,7 +18,7 @@ use crate::{
     api::{MysqlSwitchover, MysqlSwitchoverSpec},
     core::id::ClusterKey,
     http::{
-        orchestrator::{self, Asked, Clusters, acts::Wish, meta::Node, tests::FakeBackend},
+        orchestrator::{self, ActionResult, Clusters, acts::ActionRequest, meta::Node, tests::FakeBackend},
         page,
     },
     testing::folder::Folder,
@@ -69,7 +69,7 @@ impl page::Source for FakeBackend {
         async { Err("dry runs are not supported in this test".to_owned()) }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+    fn ask(&self, key: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult> {
         Clusters::ask(self, key, request)
     }
 
@@ -87,7 +87,7 @@ struct TestApi {
 
 impl TestApi {
     fn new(method: Method) -> Self {
-        let power = Power { users: vec!["root".to_owned()], groups: vec!["dba".to_owned()] };
+        let power = WriteAccess { users: vec!["root".to_owned()], groups: vec!["dba".to_owned()] };
         let (backend, access) = (FakeBackend::shop(), Access::new(method, power, Arc::new(Names)).unwrap());
         let pages = page::router(backend.clone(), CancellationToken::new());
         Self { router: access.guard(pages.fallback_service(orchestrator::router(backend.clone()))), backend }
@@ -316,7 +316,7 @@ async fn write_request_completes_after_the_client_disconnects() {
             sender.send(caller::current().unwrap().to_string()).await.unwrap();
         }
     };
-    let power = Power { users: vec!["root".to_owned()], groups: Vec::new() };
+    let power = WriteAccess { users: vec!["root".to_owned()], groups: Vec::new() };
     let access = Access::new(Method::Certificate, power, Arc::new(Names)).unwrap();
     let api = TestApi { backend: FakeBackend::shop(), router: access.guard(Router::new().fallback(slow)) };
     for (path, by) in [(TAKEOVER, Some("root at 10.0.0.1".to_owned())), ("/api/clusters", None)] {

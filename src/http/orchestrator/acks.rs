@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    ApiResult, Backend, Parameters, Which,
+    ApiResult, Backend, FailoverFilter, Parameters,
     acts::requested_by,
     cluster::{self, Cluster, Key},
     names, recovery, success,
@@ -102,7 +102,7 @@ async fn one(
     backend: &Backend,
     params: &Parameters,
     named: impl Serialize,
-    which: impl Fn() -> Which + Send,
+    which: impl Fn() -> FailoverFilter + Send,
 ) -> ApiResult {
     let comment = comment(params)?;
     let clusters = backend.all().await;

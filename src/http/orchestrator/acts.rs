@@ -33,7 +33,7 @@ const THIS_API: &str = "the orchestrator API";
 
 /// An action that a client requests, as the spec of the resource to create.
 #[derive(Debug, Clone)]
-pub enum Wish {
+pub enum ActionRequest {
     /// An operation on one server.
     Operation(Box<MysqlOperationSpec>),
     /// A switchover from a healthy primary.
@@ -254,7 +254,7 @@ async fn binary_logs(
     let clusters = backend.all().await;
     let (cluster, server) = cluster::server(&clusters, &server)?;
     let spec = MysqlOperationSpec { binary_log: log, ..operation(cluster, action, &server, None) };
-    backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
+    backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await?;
     Ok(success(
         format!("{action:?} succeeded on {server}"),
         current_state(&backend, &cluster.key, &[server]).await.pop(),
@@ -267,6 +267,10 @@ async fn delay(State(backend): State<Backend>, Path((host, port, seconds)): Path
     let (cluster, server) = cluster::server(&clusters, &(host, port))?;
     let delay = Some(Duration::from_ms(u64::from(seconds) * 1000));
     let spec = MysqlOperationSpec { delay, ..operation(cluster, Action::DelayReplication, &server, None) };
-    backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
+    backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await?;
     Ok(success(format!("Set the replication delay of {server} to {seconds}s"), seconds))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ActionRequest as Wish;

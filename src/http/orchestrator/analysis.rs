@@ -158,7 +158,7 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
     let first = failure.or(found.first());
     let channel = probe.and_then(|probe| probe.channels.first());
     let source = probe.and_then(|probe| probe.semi_sync.source.as_ref());
-    let head = cluster.head() == Some(server);
+    let head = cluster.primary() == Some(server);
     let downtimed = is_downtimed(cluster, server);
     let until = downtime(cluster, server).map(|window| window.until.0);
     let member = cluster.picture.topology().members.get(server);

@@ -32,7 +32,7 @@ use crate::{
         relocation::{self, Tried, hold},
         throttle,
     },
-    engine::picture::Picture,
+    engine::picture::ClusterState,
 };
 
 /// Number of entries per page.
@@ -223,7 +223,7 @@ async fn blocked(State(backend): State<Backend>, hint: Option<String>) -> ApiRes
 
 /// Returns the primary's failure if the cooldown of an earlier failover blocks its failover.
 fn blocked_failover(cluster: &Cluster) -> Option<Blocked> {
-    let Picture { policy, history, view, .. } = &*cluster.picture;
+    let ClusterState { policy, history, view, .. } = &*cluster.picture;
     let view = view.as_ref().filter(|view| Reason::Blocked.is(view.readiness.reason))?;
     let failure = view.held_back.as_ref()?;
     let newest = throttle::blocking(&history.past, policy.failover.block_ms).min_by_key(|past| past.age_ms)?;
@@ -233,7 +233,7 @@ fn blocked_failover(cluster: &Cluster) -> Option<Blocked> {
 /// Returns the failed intermediate primaries whose replicas are not being relocated because of the cooldown of a recent
 /// relocation.
 fn blocked_relocations(cluster: &Cluster) -> Vec<Blocked> {
-    let Picture { snapshot, policy, history, .. } = &*cluster.picture;
+    let ClusterState { snapshot, policy, history, .. } = &*cluster.picture;
     if policy.paused || policy.failover.intermediate == Mode::DetectOnly {
         return Vec::new();
     }

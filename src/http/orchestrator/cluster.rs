@@ -11,7 +11,7 @@ use crate::{
     api::{
         MysqlFailover, MysqlRegistrationSpec,
         mysql_cluster::{MYSQL_PORT, Maintenance},
-        mysql_registration::Rest,
+        mysql_registration::MaintenanceWindow,
     },
     core::{
         id::{ClusterKey, ServerAddr},
@@ -20,7 +20,7 @@ use crate::{
         policy::Mode,
         time::Mono,
     },
-    engine::picture::Picture,
+    engine::picture::ClusterState,
 };
 
 /// Replication lag, in seconds, above which a replica is reported as a problem. Matches orchestrator's
@@ -33,7 +33,7 @@ pub struct Cluster {
     /// Namespace and name of the `MysqlCluster`.
     pub key: ClusterKey,
     /// Cached cluster state from the cluster's task.
-    pub picture: Arc<Picture>,
+    pub picture: Arc<ClusterState>,
     /// Domain name that clients use for writes.
     pub domain: String,
     /// Failover records, newest first.
@@ -72,7 +72,7 @@ impl From<Option<&ServerAddr>> for Key {
 
 /// The way in which a full name matches a cluster, from the strongest match to the weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum By {
+pub enum NameMatch {
     /// The name is `namespace:name` or `namespace/name` of the MysqlCluster, which is unique.
     Key,
     /// The name is the cluster's own name.
@@ -87,7 +87,7 @@ pub enum By {
     Alias,
 }
 
-impl By {
+impl NameMatch {
     /// Like [`Self::of`], but also matches the cluster's namespaced name and registered alias.
     pub(crate) fn of_cluster<'a>(
         name: &str,
@@ -138,7 +138,7 @@ pub struct ClusterInfo {
 impl Cluster {
     /// Returns the primary. If no primary is known, returns the server with the most direct replicas.
     #[must_use]
-    pub fn head(&self) -> Option<&ServerAddr> {
+    pub fn primary(&self) -> Option<&ServerAddr> {
         let known = self.picture.snapshot.primary.as_ref().or_else(|| self.picture.topology().primary.as_ref());
         known.or_else(|| {
             let members = self.picture.topology().members.iter();
@@ -150,7 +150,7 @@ impl Cluster {
     /// by its alias.
     #[must_use]
     pub fn name(&self) -> String {
-        self.head().map_or_else(|| self.alias().to_owned(), ToString::to_string)
+        self.primary().map_or_else(|| self.alias().to_owned(), ToString::to_string)
     }
 
     /// Returns the registered alias, or else the configured cluster name.
@@ -167,7 +167,7 @@ impl Cluster {
 
     /// Returns a server's downtime or maintenance entry from the `MysqlRegistration`, or else from `spec.maintenance`.
     #[must_use]
-    pub fn rest(&self, addr: &ServerAddr) -> Option<Rest> {
+    pub fn maintenance_window(&self, addr: &ServerAddr) -> Option<MaintenanceWindow> {
         let server = addr.to_string();
         let mut registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
         if let Some(window) = registered.find(|window| window.server == server) {
@@ -181,7 +181,7 @@ impl Cluster {
         let last = self.maintenance.iter().filter(applies).max_by_key(|entry| entry.until.0)?;
         let owner = last.owner.clone().unwrap_or_default();
         // `spec.maintenance` has no start time, so use the current time.
-        Some(Rest::new(server, self.seen_at, last.until.0, owner, last.reason.clone()))
+        Some(MaintenanceWindow::new(server, self.seen_at, last.until.0, owner, last.reason.clone()))
     }
 
     /// Returns the cluster's servers, sorted by host and port.
@@ -214,11 +214,11 @@ impl Cluster {
     }
 
     /// Returns how a full name matches this cluster, or `None` if it does not match.
-    pub(super) fn named_by(&self, name: &str) -> Option<By> {
-        let by_head = self.head().is_some_and(|head| head.to_string().eq_ignore_ascii_case(name));
+    pub(super) fn named_by(&self, name: &str) -> Option<NameMatch> {
+        let by_head = self.primary().is_some_and(|head| head.to_string().eq_ignore_ascii_case(name));
         let called = self.picture.policy.cluster_name == name;
-        let by = By::of_cluster(name, (&self.key, self.registered.alias.as_deref()), called, self.servers());
-        by.into_iter().chain(by_head.then_some(By::Server)).min()
+        let by = NameMatch::of_cluster(name, (&self.key, self.registered.alias.as_deref()), called, self.servers());
+        by.into_iter().chain(by_head.then_some(NameMatch::Server)).min()
     }
 
     /// Returns a sort key for choosing among clusters that list the same server; the lowest wins. A cluster in any
@@ -237,7 +237,7 @@ impl Cluster {
 pub(super) fn named<'a>(clusters: &'a [Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
     let rank = |cluster: &Cluster| {
         let by = cluster.named_by(name)?;
-        Some((by, cluster.preference(|addr| by == By::Server && By::of(name, false, [addr]) == Some(by))))
+        Some((by, cluster.preference(|addr| by == NameMatch::Server && NameMatch::of(name, false, [addr]) == Some(by))))
     };
     let best = clusters.iter().filter_map(rank).min();
     let found = clusters.iter().filter(|cluster| best.is_some() && rank(cluster) == best);
@@ -338,3 +338,7 @@ pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a
 pub(super) fn lags(probe: &Observation) -> bool {
     lag_s(probe).is_some_and(|lag_s| lag_s > LAG_MAX_S)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::NameMatch as By;

@@ -11,7 +11,7 @@ use crate::{
     api::{
         MysqlFailover,
         mysql_failover::{LostRole, MysqlFailoverStatus},
-        mysql_registration::Rest,
+        mysql_registration::MaintenanceWindow,
     },
     core::{
         gtid::GtidSet,
@@ -28,23 +28,23 @@ const REMAINING: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// Checks whether the API reports the server as downtimed.
 pub(super) fn is_downtimed(cluster: &Cluster, addr: &ServerAddr) -> bool {
-    cluster.picture.policy.rests(addr).is_some() || lost_in(cluster, addr).is_some()
+    cluster.picture.policy.exclusion_reason(addr).is_some() || lost_in(cluster, addr).is_some()
 }
 
 /// Returns the owner, reason and times of the server's downtime. A downtime that a user began takes precedence over
 /// `lost-in-recovery`.
-pub(super) fn downtime(cluster: &Cluster, addr: &ServerAddr) -> Option<Rest> {
-    cluster.rest(addr).or_else(|| {
+pub(super) fn downtime(cluster: &Cluster, addr: &ServerAddr) -> Option<MaintenanceWindow> {
+    cluster.maintenance_window(addr).or_else(|| {
         let since = lost_in(cluster, addr)?.began().unwrap_or(cluster.seen_at);
         let until = cluster.seen_at.checked_add(REMAINING).unwrap_or(Timestamp::MAX);
-        Some(Rest::new(addr.to_string(), since, until, OWNER.to_owned(), REASON.to_owned()))
+        Some(MaintenanceWindow::new(addr.to_string(), since, until, OWNER.to_owned(), REASON.to_owned()))
     })
 }
 
 /// Returns the recovery that left the server behind, if the server has not rejoined since.
 fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailover> {
     let snapshot = &cluster.picture.snapshot;
-    let primary = cluster.head().filter(|primary| *primary != addr)?;
+    let primary = cluster.primary().filter(|primary| *primary != addr)?;
     let state = snapshot.servers.get(addr)?;
     let attached =
         |channel: &&Channel| snapshot.source_of(channel).is_some_and(|source| snapshot.leads_to(source, primary));

@@ -208,11 +208,11 @@ fn semi_sync(probe: Option<&Observation>) -> SemiSync {
 pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -> Check {
     let probe = state.last.as_ref();
     let now = cluster.picture.snapshot.at;
-    let probe_age_ms = state.looked_at().map(|at| now.since_ms(at));
+    let probe_age_ms = state.probed_at().map(|at| now.since_ms(at));
     let (valid, recent) = (state.answering().is_some(), probe_age_ms.is_some_and(|ago_ms| ago_ms <= RECENT_MS));
     let policy = &cluster.picture.policy;
     let rule = probe.map_or(PromotionRule::Neutral, |probe| candidate::rule_of(addr, probe, policy));
-    let (maintenance_reason, window) = (policy.rests(addr), downtime(cluster, addr));
+    let (maintenance_reason, window) = (policy.exclusion_reason(addr), downtime(cluster, addr));
     let window = window.as_ref();
     Check {
         last_seen_timestamp: probe.map_or_else(String::new, |probe| stamp(cluster.time(probe.at))),

@@ -178,7 +178,7 @@ async fn pairs(backend: &Backend, cluster: &Cluster) -> Result<Vec<Pair>, String
     };
     let ips = names::addresses(backend, primary.host()).await?;
     // As in orchestrator, omit the IP address keys if the host name does not resolve.
-    let mut values = keys::told(primary, &ips).to_vec();
+    let mut values = keys::primary_entries(primary, &ips).to_vec();
     values.retain(|(part, _)| !ips.is_empty() || !part.starts_with("/ip"));
     let mut pairs = Vec::new();
     for key in &cluster.keys {

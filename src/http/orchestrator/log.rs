@@ -23,7 +23,7 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::Deed},
+    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::AuditEntry},
     core::{
         id::{ClusterKey, ServerAddr},
         recovery::RecoveryKind,
@@ -82,7 +82,7 @@ async fn audit(State(backend): State<Backend>, server: Option<Server>, page: usi
     };
     let only = server.as_ref().map(Key::from);
     // Add the entries newest first, because the stable sort below keeps entries of the same second in this order.
-    let mut all: Vec<_> = backend.switched().iter().rev().map(|change| of_deed("all clusters", change)).collect();
+    let mut all: Vec<_> = backend.switched().iter().rev().map(|change| of_change("all clusters", change)).collect();
     let mut unserved = backend.unserved();
     unserved.retain(|(key, ..)| clusters.iter().all(|cluster| cluster.key != *key));
     let served = clusters.into_iter().map(|cluster| (cluster.key, cluster.registered, cluster.records));
@@ -101,13 +101,13 @@ async fn audit(State(backend): State<Backend>, server: Option<Server>, page: usi
 /// entries.
 pub(in crate::http) fn of_cluster(
     key: &ClusterKey,
-    changes: &[Deed],
+    changes: &[AuditEntry],
     records: &[MysqlFailover],
     switchovers: &[MysqlSwitchover],
     operations: &[MysqlOperation],
 ) -> Vec<Entry> {
     let name = key.to_string();
-    let changes = changes.iter().rev().map(|change| unverified(of_deed(&name, change)));
+    let changes = changes.iter().rev().map(|change| unverified(of_change(&name, change)));
     let switched = unrecorded(records, switchovers).filter_map(of_switchover).map(unverified);
     let recovered = records.iter().map(|found| {
         let entry = of_recovery(found, switchovers);
@@ -168,7 +168,7 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     let at = found.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let to = spec.to.as_ref().map(|to| format!("to {to}"));
     let by = requester_note(spec.requested_by.as_ref(), spec.reason.as_ref());
-    let parts = [to, by, spec.reason.clone(), Some(record::handover(found))];
+    let parts = [to, by, spec.reason.clone(), Some(record::switchover_result(found))];
     let audit = Audit {
         audit_id: recovery::number(at, found.metadata.uid.as_deref()),
         audit_timestamp: at.map(stamp).unwrap_or_default(),
@@ -213,8 +213,8 @@ fn of_operation(found: &MysqlOperation) -> Entry {
 
 /// Builds the entry for a recorded change. `target` names the scope, such as a cluster, if the change does not apply to
 /// a single server.
-pub(in crate::http) fn of_deed(target: &str, found: &Deed) -> Entry {
-    let Deed { at, what, server, by, said: detail } = found;
+pub(in crate::http) fn of_change(target: &str, found: &AuditEntry) -> Entry {
+    let AuditEntry { at, what, server, by, said: detail } = found;
     let parts = [Some(target).filter(|_| server.is_none()), Some(detail.as_str()).filter(|detail| !detail.is_empty())];
     let audit = Audit {
         audit_id: registrations::number(&(target, at.0.as_second(), what, server, detail, legacy_attribution(by))),

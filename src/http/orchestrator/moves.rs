@@ -10,7 +10,7 @@ use regex::Regex;
 
 use super::{
     ApiResult, Backend, Parameters,
-    acts::{Wish, about, current_state, operation},
+    acts::{ActionRequest, about, current_state, operation},
     cluster::{self, Cluster, Key},
     fields::Instance,
     names, success,
@@ -100,7 +100,7 @@ fn take_siblings(cluster: &Cluster, addr: &ServerAddr) -> Result<Steps, String> 
 
 fn take_source(cluster: &Cluster, addr: &ServerAddr) -> Result<Steps, String> {
     let source = source(cluster, addr)?;
-    if cluster.head() == Some(&source) {
+    if cluster.primary() == Some(&source) {
         return Err(format!("{source} is the primary; use graceful-master-takeover to promote {addr}"));
     }
     let mut steps = up(cluster, addr)?;
@@ -116,7 +116,7 @@ fn above(cluster: &Cluster, addr: &ServerAddr) -> Result<Option<ServerAddr>, Str
 async fn run_steps(backend: &Backend, cluster: &Cluster, steps: Steps) -> Result<(), String> {
     for (action, server, source) in steps {
         let spec = operation(cluster, action, &server, source.as_ref());
-        let ended = backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await;
+        let ended = backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await;
         ended.map_err(|reason| format!("{server}: {reason}"))?;
     }
     Ok(())
@@ -196,7 +196,7 @@ async fn can_replicate(State(backend): State<Backend>, Path((host, port, below, 
     let (_, other) = names::server(&backend, &clusters, &(below, below_port)).await?;
     let snapshot = &cluster.picture.snapshot;
     let probe = |addr: &ServerAddr| snapshot.servers.get(addr).and_then(|state| state.answering());
-    let all = probe(&addr).zip(probe(&other)).zip(cluster.head().and_then(probe));
+    let all = probe(&addr).zip(probe(&other)).zip(cluster.primary().and_then(probe));
     let can = all.is_some_and(|((probe, other), primary)| obstacle(probe, other, primary).is_none());
     Ok(success((can && addr != other).to_string(), Key::from(&other)))
 }

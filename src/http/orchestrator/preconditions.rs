@@ -71,7 +71,7 @@ pub(super) fn force_takeover(cluster: &Cluster, to: &str) -> Result<ServerAddr, 
     let (snapshot, topology) = (&cluster.picture.snapshot, cluster.picture.topology());
     let target = to.parse().ok().filter(|addr: &ServerAddr| snapshot.servers.contains_key(addr));
     let target = target.ok_or_else(|| format!("Instance not found: {to}"))?;
-    let primary = cluster.head().ok_or_else(|| no_primary(cluster))?;
+    let primary = cluster.primary().ok_or_else(|| no_primary(cluster))?;
     let writable = |addr: &ServerAddr| snapshot.last(addr).is_none_or(|probe| !probe.settings.closed());
     if !writable(primary) || topology.co_primary(primary).is_some_and(writable) {
         return Err(format!("{}: the cluster must have exactly one writable master", no_primary(cluster)));
@@ -123,7 +123,7 @@ fn no_primary(cluster: &Cluster) -> String {
 
 /// Returns the primary. Fails if it has a co-primary.
 fn only_primary(cluster: &Cluster) -> Result<&ServerAddr, String> {
-    let primary = cluster.head().ok_or_else(|| no_primary(cluster))?;
+    let primary = cluster.primary().ok_or_else(|| no_primary(cluster))?;
     match cluster.picture.topology().co_primary(primary) {
         Some(_) => Err(format!("{}. Found 2 potential masters", no_primary(cluster))),
         None => Ok(primary),

@@ -157,7 +157,7 @@ fn members(cluster: &Cluster) -> Vec<Instance> {
 }
 
 fn primary(cluster: &Cluster) -> Option<Instance> {
-    instance(cluster, cluster.head()?)
+    instance(cluster, cluster.primary()?)
 }
 
 /// Returns the replicas whose lag an online schema change can monitor: those that respond and are not downtimed.

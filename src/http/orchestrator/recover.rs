@@ -8,7 +8,7 @@ use axum::{
 
 use super::{
     ApiResult, Backend, Parameters,
-    acts::{self, Wish, forced},
+    acts::{self, ActionRequest, forced},
     cluster::{self, Key},
     preconditions, recovery, success,
     table::Table,
@@ -58,7 +58,7 @@ async fn recover(
     let clusters = backend.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let to = to.map(|to| cluster::server(&clusters, &to).map(|(_, addr)| addr)).transpose()?;
-    let is_primary = cluster.head() == Some(&addr);
+    let is_primary = cluster.primary() == Some(&addr);
     // orchestrator recovers only from failures that it knows, and never replaces a primary that is merely unreachable.
     let needs_recovery = |one: &Analysis| {
         let row = one.code.row();
@@ -71,8 +71,8 @@ async fn recover(
     };
     if !is_primary {
         let spec = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
-        backend.ask(&cluster.key, Wish::Operation(Box::new(spec))).await?;
-        let successor = to.as_ref().or_else(|| cluster.head());
+        backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await?;
+        let successor = to.as_ref().or_else(|| cluster.primary());
         return Ok(success(format!("Relocated the replicas of {addr}"), successor.map(Key::from)));
     }
     let candidates = to.clone().map_or_else(|| preconditions::direct_replicas(cluster, &addr), |to| vec![to]);
@@ -83,7 +83,7 @@ async fn recover(
     let reason = format!("{}: {} of {addr}", acts::requester_reason(), failure.code.name());
     spec.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
     spec.skip_hooks = lite || params.get("skipProcesses").is_some_and(|skips| skips == "true");
-    let record = backend.ask(&cluster.key, Wish::Failover(Box::new(spec))).await?;
+    let record = backend.ask(&cluster.key, ActionRequest::Failover(Box::new(spec))).await?;
     let successor = record.and_then(|record| recovery::recovery(cluster, &record).successor_key);
     Ok(success("Recovery executed", successor))
 }

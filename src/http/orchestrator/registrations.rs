@@ -23,7 +23,7 @@ use super::{
 use crate::{
     api::{
         MysqlRegistrationSpec,
-        mysql_registration::{Candidate, Rest},
+        mysql_registration::{Candidate, MaintenanceWindow},
     },
     core::id::ServerAddr,
 };
@@ -47,7 +47,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(self, registered: &mut MysqlRegistrationSpec) -> &mut Vec<Rest> {
+    fn of(self, registered: &mut MysqlRegistrationSpec) -> &mut Vec<MaintenanceWindow> {
         match self {
             Self::Downtime => &mut registered.downtimes,
             Self::Maintenance => &mut registered.maintenance,
@@ -122,7 +122,7 @@ async fn begin(
     // orchestrator-client appends a newline to both values. Trim it, so that the same owner matches when using another
     // client.
     let [owner, reason] = [owner, reason].map(|text| text.trim().to_owned());
-    let entry = Rest::new(addr.to_string(), cluster.seen_at, until, owner, reason);
+    let entry = MaintenanceWindow::new(addr.to_string(), cluster.seen_at, until, owner, reason);
     let change = move |registered: &mut MysqlRegistrationSpec| {
         let windows = kind.of(registered);
         let other = windows.iter().find(|window| window.server == entry.server && window.owner != entry.owner);
@@ -174,11 +174,11 @@ pub(super) fn number(of: &impl Hash) -> u64 {
 }
 
 /// Returns the numeric ID by which clients identify a maintenance.
-fn id(cluster: &Cluster, window: &Rest) -> u64 {
+fn id(cluster: &Cluster, window: &MaintenanceWindow) -> u64 {
     number(&(&cluster.key.namespace, &cluster.key.name, &window.server, window.since.0.as_second()))
 }
 
-fn under_maintenance(clusters: &[Cluster]) -> impl Iterator<Item = (&Cluster, ServerAddr, &Rest)> {
+fn under_maintenance(clusters: &[Cluster]) -> impl Iterator<Item = (&Cluster, ServerAddr, &MaintenanceWindow)> {
     let all =
         clusters.iter().flat_map(|cluster| cluster.registered.maintenance.iter().map(move |window| (cluster, window)));
     all.filter_map(|(cluster, window)| Some((cluster, window.server.parse().ok()?, window)))
@@ -186,7 +186,7 @@ fn under_maintenance(clusters: &[Cluster]) -> impl Iterator<Item = (&Cluster, Se
 
 async fn maintenance(State(backend): State<Backend>) -> ApiResult {
     let clusters = backend.complete().await?;
-    let describe = |(cluster, addr, window): (&Cluster, ServerAddr, &Rest)| Maintenance {
+    let describe = |(cluster, addr, window): (&Cluster, ServerAddr, &MaintenanceWindow)| Maintenance {
         maintenance_id: id(cluster, window),
         key: Key::from(&addr),
         begin_timestamp: stamp(window.since.0),

@@ -12,7 +12,7 @@ type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// Format of a call's successful response.
 #[derive(Debug, Clone, Copy)]
-pub enum Answer {
+pub enum ResponseFormat {
     /// The value itself, without an envelope.
     Plain(SchemaFn),
     /// The value in the `Details` field of an envelope.
@@ -31,7 +31,7 @@ pub struct Call {
     /// One-line summary.
     pub about: String,
     /// Response format.
-    pub answer: Answer,
+    pub answer: ResponseFormat,
 }
 
 /// A set of routes and their descriptions.
@@ -45,26 +45,26 @@ impl Table {
     /// Adds a call that responds with a `T`. After a `?`, `path` may list the names of query parameters, separated by
     /// `&`.
     pub(super) fn plain<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
-        self.call(path, about, Answer::Plain(SchemaGenerator::subschema_for::<T>), handler)
+        self.call(path, about, ResponseFormat::Plain(SchemaGenerator::subschema_for::<T>), handler)
     }
 
     /// Adds a call that responds with a `T` in an envelope.
     pub(super) fn wrapped<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
-        self.call(path, about, Answer::Wrapped(SchemaGenerator::subschema_for::<T>), handler)
+        self.call(path, about, ResponseFormat::Wrapped(SchemaGenerator::subschema_for::<T>), handler)
     }
 
     /// Adds an unsupported call.
     pub(super) fn refused(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
-        self.call(path, about, Answer::Refused, handler)
+        self.call(path, about, ResponseFormat::Refused, handler)
     }
 
-    fn call(mut self, path: &str, about: &str, answer: Answer, handler: MethodRouter<Backend>) -> Self {
+    fn call(mut self, path: &str, about: &str, answer: ResponseFormat, handler: MethodRouter<Backend>) -> Self {
         let (path, asked) = path.split_once('?').unwrap_or((path, ""));
         let asked = asked.split('&').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         let changes = rules::is_write(&Method::GET, &format!("{}{path}", PREFIX.trim_end_matches('/')));
         // axum would run the GET handler for a HEAD request. Clients expect HEAD to have no side effects, so write
         // calls get a HEAD handler that does nothing.
-        let safe = !changes || matches!(answer, Answer::Refused);
+        let safe = !changes || matches!(answer, ResponseFormat::Refused);
         let handler = if safe { handler } else { handler.head(async || success("", ())) };
         self.calls.push(Call { path: path.to_owned(), asked, about: about.to_owned(), answer });
         Self { router: self.router.route(path, handler), ..self }
@@ -76,3 +76,7 @@ impl Table {
         Self { router: self.router.merge(other.router), ..self }
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ResponseFormat as Answer;

@@ -7,7 +7,7 @@ use axum::{
 
 use super::{
     ApiResult, Backend,
-    acts::{Wish, forced, requested_by, requester_reason},
+    acts::{ActionRequest, forced, requested_by, requester_reason},
     cluster::Cluster,
     names, preconditions,
     recovery::{self, Recovery},
@@ -101,8 +101,8 @@ async fn replace(State(backend): State<Backend>, call: Call, hint: String, to: O
 }
 
 /// Returns the resource to create for a call, or the error with which orchestrator would refuse it.
-fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<Wish, String> {
-    let failover = |candidate| Wish::Failover(Box::new(forced(cluster, candidate)));
+fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<ActionRequest, String> {
+    let failover = |candidate| ActionRequest::Failover(Box::new(forced(cluster, candidate)));
     match (call, to) {
         (Call::ForceFailover, None) => preconditions::force_failover(cluster).map(|()| failover(None)),
         (Call::ForceTakeover, Some(to)) => Ok(failover(Some(preconditions::force_takeover(cluster, to)?.to_string()))),
@@ -115,7 +115,7 @@ fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<Wish, Stri
         }
         (Call::Graceful | Call::GracefulAuto, _) => {
             let target = preconditions::graceful(cluster, to, call == Call::GracefulAuto)?;
-            Ok(Wish::Switchover(Box::new(MysqlSwitchoverSpec {
+            Ok(ActionRequest::Switchover(Box::new(MysqlSwitchoverSpec {
                 cluster_name: cluster.key.name.clone(),
                 to: target.map(|addr| addr.to_string()),
                 dry_run: false,

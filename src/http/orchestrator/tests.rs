@@ -20,7 +20,7 @@ use crate::{
         id::ClusterKey,
         observation::{FailureKind, Receiver},
     },
-    engine::{facts::History, picture::Picture},
+    engine::{facts::History, picture::ClusterState},
     testing::snapshot::{self, policy},
 };
 
@@ -42,7 +42,12 @@ const ANN: &str = "ann at 10.0.0.1";
 
 /// Fake backend. Holds the clusters, a log of requested actions, the audit entries of the global recovery switch, and
 /// the switchovers.
-pub(in crate::http) struct FakeBackend(Mutex<Vec<Cluster>>, Mutex<Vec<String>>, Mutex<Deeds>, Mutex<Switchovers>);
+pub(in crate::http) struct FakeBackend(
+    Mutex<Vec<Cluster>>,
+    Mutex<Vec<String>>,
+    Mutex<AuditEntries>,
+    Mutex<Switchovers>,
+);
 
 impl FakeBackend {
     fn new(clusters: Vec<Cluster>) -> Arc<Self> {
@@ -138,10 +143,10 @@ impl Clusters for FakeBackend {
     }
 
     /// Logs the request. A switchover to `r3` is always refused.
-    fn ask(&self, _: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
-        let operates = matches!(request, Wish::Operation(_));
+    fn ask(&self, _: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult> {
+        let operates = matches!(request, ActionRequest::Operation(_));
         self.1.lock().unwrap().push(format!("{request:?}"));
-        if let Wish::Switchover(spec) = &request
+        if let ActionRequest::Switchover(spec) = &request
             && spec.to.as_deref() == Some("r3:3306")
         {
             *self.3.lock().unwrap() = audited::refused(spec);
@@ -154,7 +159,7 @@ impl Clusters for FakeBackend {
     /// Logs the operation. Only operations on the server `idle` have nothing to do.
     fn operate<'a>(&'a self, key: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
         let changed = spec.server != "idle:3306";
-        async move { self.ask(key, Wish::Operation(Box::new(spec))).await.map(|_| changed) }.boxed()
+        async move { self.ask(key, ActionRequest::Operation(Box::new(spec))).await.map(|_| changed) }.boxed()
     }
 
     /// Updates the registration as the operator does. Only downtimes and maintenance are copied into the policy;
@@ -171,7 +176,12 @@ impl Clusters for FakeBackend {
         async { changed }.boxed()
     }
 
-    fn acknowledge(&self, key: &ClusterKey, which: Which, (who, comment): Said) -> BoxFuture<'_, Result<(), String>> {
+    fn acknowledge(
+        &self,
+        key: &ClusterKey,
+        which: FailoverFilter,
+        (who, comment): Acknowledgment,
+    ) -> BoxFuture<'_, Result<(), String>> {
         let changed = self.change(key, |cluster| {
             for record in Arc::make_mut(&mut cluster.records).iter_mut().filter(|record| which(record)) {
                 let annotations = [(ANNOTATION_ACKNOWLEDGED_BY, &*who), (ANNOTATION_ACKNOWLEDGED_COMMENT, &*comment)];
@@ -187,14 +197,14 @@ impl Clusters for FakeBackend {
         self.2.lock().unwrap().last().is_none_or(|last| last.what.starts_with("enable"))
     }
 
-    fn switched(&self) -> Deeds {
+    fn switched(&self) -> AuditEntries {
         self.2.lock().unwrap().clone()
     }
 
     fn let_act(&self, acts: bool) -> BoxFuture<'_, Result<(), String>> {
         self.1.lock().unwrap().push(format!("acts: {acts}"));
         let what = if acts { "enable-global-recoveries" } else { "disable-global-recoveries" };
-        self.2.lock().unwrap().push(Deed::new("2026-01-03T00:00:00Z".parse().unwrap(), what, None, ANN, ""));
+        self.2.lock().unwrap().push(AuditEntry::new("2026-01-03T00:00:00Z".parse().unwrap(), what, None, ANN, ""));
         async { Ok(()) }.boxed()
     }
 }
@@ -219,7 +229,7 @@ fn cluster(name: &str, fixture: &mut snapshot::Cluster) -> Cluster {
         keys: [format!("mysql/master/{name}")].into(),
         records: Arc::new(vec![serde_json::from_value(record).unwrap()]),
         seen_at: "2026-01-02T03:04:05Z".parse().unwrap(),
-        picture: Arc::new(Picture::new(snapshot, policy, History::default(), None)),
+        picture: Arc::new(ClusterState::new(snapshot, policy, History::default(), None)),
     }
 }
 
@@ -355,7 +365,7 @@ async fn invalid_paths_get_a_json_error() {
 
 #[tokio::test]
 async fn api_is_served_under_a_prefix_and_supports_gzip() {
-    let api = below("/orc/", router(FakeBackend::new(vec![shop()])));
+    let api = with_prefix("/orc/", router(FakeBackend::new(vec![shop()])));
     let get = async |path: &str, encoding: &str| {
         let request = Request::builder().uri(path).header(ACCEPT_ENCODING, encoding);
         api.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap()

@@ -44,7 +44,7 @@ fn nodes(cluster: &Cluster) -> Vec<Node> {
     let mut nodes = Vec::new();
     let mut visited = BTreeSet::new();
     let members = &cluster.picture.topology().members;
-    let head = cluster.head();
+    let head = cluster.primary();
     let pair = head.and_then(|addr| cluster.picture.topology().co_primary(addr));
     let roots = members.iter().filter(|(_, member)| member.sources.is_empty()).map(|(addr, _)| addr);
     // A replication ring has no root, so any servers that remain come last.

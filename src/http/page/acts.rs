@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 
 use super::{
-    Change, Cluster, Rest, Shared,
+    Change, Cluster, MaintenanceRequest, Shared,
     asked::{ActionForm, PageAction},
     cluster::restrictions,
     plan::{Plan, Reason, Selection, check, check_failover, check_operation, choices, forced},
@@ -32,7 +32,7 @@ use crate::{
     core::id::ClusterKey,
     http::{
         access::caller::{self, Caller},
-        orchestrator::acts::Wish,
+        orchestrator::acts::ActionRequest,
     },
     words::{gitops, record},
 };
@@ -197,7 +197,9 @@ async fn switchover<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionF
         ))
     };
     let (sentences, checks) = match checked.unwrap_or_else(late) {
-        Ok(checked) => (record::handover(&checked), checked.status.map(|status| status.checks).unwrap_or_default()),
+        Ok(checked) => {
+            (record::switchover_result(&checked), checked.status.map(|status| status.checks).unwrap_or_default())
+        }
         Err(reason) => ("The switchover checks could not be run.".to_owned(), vec![check("checks", Some(reason), "")]),
     };
     let block = MAX_WRITE_BLOCK.as_ms() / 1000;
@@ -323,12 +325,12 @@ fn failover(cluster: &Cluster, form: &ActionForm) -> MysqlFailoverSpec {
     }
 }
 
-fn request_of(cluster: &Cluster, form: &ActionForm) -> Wish {
+fn request_of(cluster: &Cluster, form: &ActionForm) -> ActionRequest {
     match form.act {
-        PageAction::Failover => Wish::Failover(Box::new(failover(cluster, form))),
-        PageAction::Move => Wish::Operation(Box::new(operation(cluster, form, OperationAction::Relocate))),
-        PageAction::Operate(offer) => Wish::Operation(Box::new(operation(cluster, form, offer.action))),
-        _ => Wish::Switchover(Box::new(switchover_spec(cluster, form, false))),
+        PageAction::Failover => ActionRequest::Failover(Box::new(failover(cluster, form))),
+        PageAction::Move => ActionRequest::Operation(Box::new(operation(cluster, form, OperationAction::Relocate))),
+        PageAction::Operate(offer) => ActionRequest::Operation(Box::new(operation(cluster, form, offer.action))),
+        _ => ActionRequest::Switchover(Box::new(switchover_spec(cluster, form, false))),
     }
 }
 
@@ -345,10 +347,10 @@ fn operation(cluster: &Cluster, form: &ActionForm, action: OperationAction) -> M
     }
 }
 
-fn maintenance_window(form: &ActionForm) -> Result<Rest, String> {
+fn maintenance_window(form: &ActionForm) -> Result<MaintenanceRequest, String> {
     let minutes = form.minutes.parse().ok().filter(|minutes| (1..=MINUTES_MAX).contains(minutes));
     let minutes = minutes.ok_or_else(|| format!("the duration must be from 1 to {MINUTES_MAX} minutes"))?;
     let reason = non_empty(&form.reason).ok_or("a reason is required for maintenance")?;
     let until = Timestamp::now().checked_add(SignedDuration::from_mins(minutes)).unwrap_or(Timestamp::MAX);
-    Ok(Rest { until, reason, by: requester() })
+    Ok(MaintenanceRequest { until, reason, by: requester() })
 }

@@ -10,7 +10,7 @@ use crate::{
     core::id::ServerAddr,
     http::orchestrator::{
         cluster::Key,
-        log::{self, of_cluster, of_deed, unverified},
+        log::{self, of_change, of_cluster, unverified},
     },
 };
 
@@ -72,7 +72,7 @@ impl<'a> Entry<'a> {
 /// Renders the audit page, filtered by the search text.
 pub(super) fn page(data: &PageData, search: &Search) -> Page {
     let query = search.q.trim();
-    let everywhere = data.switched.iter().rev().map(|change| (None, of_deed(EVERYWHERE, change)));
+    let everywhere = data.switched.iter().rev().map(|change| (None, of_change(EVERYWHERE, change)));
     let mut found: Vec<Found<'_>> = everywhere.collect();
     for cluster in &data.clusters {
         let operations = data.operations.get(&cluster.key).cloned().unwrap_or_default();
@@ -100,7 +100,7 @@ pub(super) fn page(data: &PageData, search: &Search) -> Page {
 pub(super) fn changes(cluster: &Cluster) -> Part {
     let name = cluster.key.to_string();
     let found =
-        cluster.registered.changes.iter().rev().map(|change| (Some(cluster), unverified(of_deed(&name, change))));
+        cluster.registered.changes.iter().rev().map(|change| (Some(cluster), unverified(of_change(&name, change))));
     let entries = found.take(OWN_MAX).map(|one| Entry::new(&one)).collect();
     Part::new("audit", &Audit { entries, older: String::new(), of: Some(cluster) })
 }

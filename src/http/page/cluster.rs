@@ -243,7 +243,7 @@ fn problem_section<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Tim
             format!("Rebuild by clone: {:?}{message}", rebuild.state)
         });
         let progress = exporting.into_iter().chain(rebuilding).collect();
-        Quarantined { why: pods.in_text(cluster::kept_out(one)), progress, instructions: &one.instructions }
+        Quarantined { why: pods.in_text(cluster::quarantine_reason(one)), progress, instructions: &one.instructions }
     });
     Problems { problems: problems(&status.analyses, pods, now), quarantined: kept.collect() }
 }

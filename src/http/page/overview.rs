@@ -8,7 +8,7 @@ use super::{
     state::{Level, State},
     text,
 };
-use crate::{engine::picture::Picture, words::cluster::condition};
+use crate::{engine::picture::ClusterState, words::cluster::condition};
 
 #[derive(Template)]
 #[template(path = "summary.html")]
@@ -90,7 +90,7 @@ fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> P
         lag: cluster
             .picture
             .as_deref()
-            .and_then(Picture::worst_lag)
+            .and_then(ClusterState::worst_lag)
             .map(|lag_s| format!("{lag_s} s"))
             .unwrap_or_default(),
         ready: ready.unwrap_or_default(),

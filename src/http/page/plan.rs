@@ -18,10 +18,10 @@ use crate::{
     core::{
         analysis::analyse,
         id::ServerAddr,
-        operation::{Next, foresee},
+        operation::{Next, first_step},
         request::{Answer, Request, answer},
     },
-    engine::picture::Picture,
+    engine::picture::ClusterState,
     words::{
         cluster::{condition, verdict},
         operation::wanted,
@@ -151,7 +151,7 @@ pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckS
 }
 
 /// Returns the reason why the operator cannot start a failover or operation now, as far as this replica knows.
-fn busy(shared: &Shared, Picture { history, view, .. }: &Picture) -> Option<&'static str> {
+fn busy(shared: &Shared, ClusterState { history, view, .. }: &ClusterState) -> Option<&'static str> {
     let recovers = history.unfinished.is_some() || view.as_ref().is_some_and(|view| view.recovering.is_some());
     match shared.source.node().leader {
         None => Some("the operator has no leader, so no action can start"),
@@ -173,7 +173,7 @@ async fn predict(
     shared: &Shared,
     cluster: &Cluster,
     what: &str,
-    evaluate: impl Fn(&Picture, Duration) -> Reply + Send,
+    evaluate: impl Fn(&ClusterState, Duration) -> Reply + Send,
 ) -> CheckStatus {
     let objection = |reason: String| check(what, Some(reason), "");
     let Some(mut picture) = cluster.picture.clone() else { return objection(NOT_PROBED.to_owned()) };
@@ -213,7 +213,7 @@ pub(super) async fn check_failover(shared: &Shared, cluster: &Cluster, spec: &My
         problem: None,
         switchover: None,
     };
-    let evaluate = |Picture { snapshot, policy, .. }: &Picture, open: Duration| {
+    let evaluate = |ClusterState { snapshot, policy, .. }: &ClusterState, open: Duration| {
         let open_ms = u64::try_from(open.as_millis()).unwrap_or(u64::MAX);
         match answer(&request, open_ms, snapshot, policy, &analyse(snapshot, policy)) {
             Answer::Refuse(reason) => Reply::No(reason),
@@ -230,9 +230,9 @@ pub(super) async fn check_operation(shared: &Shared, cluster: &Cluster, spec: &M
         Ok(wanted) => wanted,
         Err(reason) => return check("operation", Some(reason), ""),
     };
-    let evaluate = |picture: &Picture, _| {
+    let evaluate = |picture: &ClusterState, _| {
         let last = picture.history.last.as_ref();
-        match foresee(&server, task.clone(), &picture.snapshot, &picture.policy, last) {
+        match first_step(&server, task.clone(), &picture.snapshot, &picture.policy, last) {
             Next::Do(due) => {
                 let first = due.iter().map(|step| format!("{} on {}", step.action.name(), step.server));
                 let first = first.collect::<Vec<_>>().join(", ");

@@ -11,7 +11,7 @@ use crate::{
         mysql_failover::status::{CandidateStatus, CandidateVerdict, HookOutcome, HookStatus},
     },
     words::{
-        history::{Kind, Moment, moments},
+        history::{Kind, TimelineEntry, timeline_entries},
         pods::PodNames,
         record, times,
     },
@@ -38,7 +38,7 @@ struct Head<'a> {
 
 /// An event and its position on the timeline.
 struct Event {
-    moment: Moment,
+    moment: TimelineEntry,
     from: i64,
     width: i64,
 }
@@ -108,8 +108,8 @@ pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page
         began: found.began().map(text::at).unwrap_or_default(),
         ago: text::ago(found.began(), now),
         epoch: status.epoch.unwrap_or_default(),
-        acknowledged_by: record::noted(found),
-        open: record::phase(found).is_some() && record::noted(found).is_empty() && !status.acknowledged,
+        acknowledged_by: record::acknowledged_by(found),
+        open: record::phase(found).is_some() && record::acknowledged_by(found).is_empty() && !status.acknowledged,
         lost_replicas: status.lost_replicas.iter().map(|server| pods.label(server)).collect(),
     };
     let parts = vec![
@@ -131,13 +131,13 @@ pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page
 
 /// Scales each event to its share of the total duration, to show where the time was spent.
 fn line(found: &MysqlFailover, pods: &PodNames) -> Line {
-    let moments = moments(found);
+    let moments = timeline_entries(found);
     let first_ms = moments.iter().map(|moment| moment.at_ms).min().unwrap_or_default();
     let last_ms = moments.iter().map(|moment| moment.at_ms.saturating_add(moment.took_ms)).max().unwrap_or_default();
     let whole_ms = last_ms.saturating_sub(first_ms).max(1);
     let scaled = |ms: i64| ms.saturating_mul(WIDTH) / whole_ms;
-    let event = |moment: Moment| {
-        let moment = Moment { what: pods.in_text(&moment.what), ..moment };
+    let event = |moment: TimelineEntry| {
+        let moment = TimelineEntry { what: pods.in_text(&moment.what), ..moment };
         // A minimum width keeps very short events visible.
         let width = scaled(moment.took_ms).max(4);
         Event { from: scaled(moment.at_ms.saturating_sub(first_ms)).min(WIDTH - width), width, moment }

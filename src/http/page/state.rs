@@ -134,7 +134,7 @@ impl State {
         let lost = found.spec.role == LostRole::Primary;
         Self {
             level: match () {
-                () if record::hands_over(found) => Level::Warning,
+                () if record::is_switchover(found) => Level::Warning,
                 () if open && lost => Level::Critical,
                 () => Level::Major,
             },

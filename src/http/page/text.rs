@@ -9,7 +9,7 @@ use crate::{
         live::Live,
         observation::{Channel, Receiver, ThreadError},
     },
-    engine::picture::Picture,
+    engine::picture::ClusterState,
     words::times,
 };
 
@@ -86,7 +86,7 @@ fn trouble(channel: &Channel) -> Option<String> {
 
 impl Numbers {
     /// Formats the values of a server. All of them are empty if the server is not responding.
-    pub(super) fn of(picture: &Picture, address: &str) -> Self {
+    pub(super) fn of(picture: &ClusterState, address: &str) -> Self {
         let found = address.parse::<ServerAddr>().ok().and_then(|addr| {
             let own = picture.snapshot.servers.get(&addr)?.answering()?;
             Some((own, Live::of(&picture.snapshot, &addr)?))

@@ -11,7 +11,7 @@ use crate::{
         },
     },
     core::policy::patterns::Compiler,
-    import::{Options, clusters::watched, report::ReportBuilder, shortened},
+    import::{Options, clusters::detect_only_spec, report::ReportBuilder, shortened},
 };
 
 /// Limits from the `MysqlCluster` schema: query length, pattern length, and the number of patterns or rules.
@@ -29,7 +29,7 @@ const COOLDOWN_S: u64 = 3600;
 /// Builds the spec that all clusters of the file share, with all failover modes set to `DetectOnly`. `secret` is the
 /// name of the Secret with the MySQL account.
 pub(super) fn common(file: &File, secret: &str, options: &Options, report: &mut ReportBuilder) -> MysqlClusterSpec {
-    let mut spec = watched(secret.to_owned());
+    let mut spec = detect_only_spec(secret.to_owned());
     account(file, secret, options, report);
     spec.discovery = discovery(file, report);
     spec.tls = tls(file, options, report);

@@ -2,7 +2,7 @@
 
 use super::{status::Problem, validate::Desired};
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_registration::Deed},
+    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_registration::AuditEntry},
     core::id::ClusterKey,
 };
 
@@ -47,5 +47,5 @@ pub struct Refusal {
     pub stop: bool,
     /// Audit entries from the cluster's `MysqlRegistration`. The audit trail includes them even while the cluster is
     /// rejected.
-    pub changes: Vec<Deed>,
+    pub changes: Vec<AuditEntry>,
 }

@@ -34,7 +34,7 @@ use crate::{
     core::id::ClusterKey,
     k8s::{
         audit::log_change,
-        switch::{Acts, Recoveries},
+        switch::{Recoveries, RecoverySwitchReceiver},
     },
 };
 
@@ -56,7 +56,7 @@ pub struct Controller {
     client: DebugClient,
     scope: Scope,
     nodes: bool,
-    switch: Acts,
+    switch: RecoverySwitchReceiver,
     changes: mpsc::Sender<ClusterChange>,
     claims: Claims,
     owners: Owners,
@@ -120,7 +120,7 @@ impl Controller {
 
     /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
     #[must_use]
-    pub fn with_switch(self, switch: Acts) -> Self {
+    pub fn with_switch(self, switch: RecoverySwitchReceiver) -> Self {
         Self { switch, ..self }
     }
 

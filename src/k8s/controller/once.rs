@@ -13,7 +13,7 @@ use crate::{
     api::{MysqlCluster, MysqlFailover},
     k8s::{
         deadline::{CallError, call},
-        registrations::{honouring, registered},
+        registrations::{merge_registration, registered},
         secrets::SecretError,
         switch::Recoveries,
     },
@@ -51,7 +51,7 @@ pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<D
     let servers = servers_of(&pods, &places, cluster.spec.port);
     let now = Timestamp::now();
     let registered = registered(client, namespace, &cluster.name_any()).await?.at(now);
-    Ok(honouring(validate(&cluster, &secrets, &servers, now)?, &registered, &Recoveries::Enabled))
+    Ok(merge_registration(validate(&cluster, &secrets, &servers, now)?, &registered, &Recoveries::Enabled))
 }
 
 async fn pods(client: &Client, namespace: &str, cluster: &MysqlCluster) -> Result<Vec<Pod>, ReadError> {

@@ -48,12 +48,12 @@ use crate::{
     },
     k8s::{
         cache,
-        exports::saved,
+        exports::exported_servers,
         mirror::Mirror,
         records::{membership::membership, rebuild::rebuilds},
-        registrations::honouring,
+        registrations::merge_registration,
         secrets::SecretError,
-        switch::{Acts, Recoveries},
+        switch::{Recoveries, RecoverySwitchReceiver},
     },
 };
 
@@ -70,7 +70,7 @@ pub struct Inputs {
     /// Zone and region of each node.
     pub places: watch::Receiver<Places>,
     /// Global switch for automatic recoveries.
-    pub acts: Acts,
+    pub acts: RecoverySwitchReceiver,
     /// Spec of the cluster's `MysqlRegistration`.
     pub registered: watch::Receiver<Arc<MysqlRegistrationSpec>>,
     /// Clusters whose Secrets must be read again immediately.
@@ -269,7 +269,7 @@ impl Reconciler {
         self.in_force = self.duplicate.is_none() && (self.valid || self.in_force);
         let what = match self.duplicate.clone().map_or(validated, |duplicate| Err(duplicate.into())) {
             Ok(desired) => {
-                Change::Desired(Box::new(honouring(desired, &fingerprint.registered, &fingerprint.recoveries)))
+                Change::Desired(Box::new(merge_registration(desired, &fingerprint.registered, &fingerprint.recoveries)))
             }
             Err(error) => Change::Invalid(Refusal {
                 generation: cluster.metadata.generation,
@@ -345,7 +345,7 @@ impl Reconciler {
             generation: cluster.metadata.generation,
             primary: status.and_then(|status| status.primary.clone()),
             epoch: status.and_then(|status| status.epoch),
-            exported: status.map(saved).unwrap_or_default(),
+            exported: status.map(exported_servers).unwrap_or_default(),
             rebuilds: status.map(rebuilds).unwrap_or_default(),
             rebuilt: status.and_then(|status| status.rebuilt.clone()),
             semi_sync: status.and_then(|status| status.semi_sync.as_ref()).and_then(membership),

@@ -23,7 +23,7 @@ use crate::{
         id::{ClusterKey, ServerAddr},
         keys,
     },
-    k8s::routing::outside::{ConsulWish, DnsWish, HostgroupsWish, ProxyWish, Wishes},
+    k8s::routing::outside::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute},
 };
 
 /// Time for which a cluster does not change a route after the route last pointed to another cluster. A restarted proxy
@@ -57,29 +57,29 @@ pub(crate) type Destination = (String, Option<u16>);
 type Name = (Kind, String);
 
 impl Slot {
-    pub(crate) fn dns(route: &DnsWish) -> Self {
+    pub(crate) fn dns(route: &DnsRoute) -> Self {
         // The library that sends the update decodes escapes such as `\s`.
         let name = DnsName::from_ascii(&route.name).map_or_else(|_| route.name.clone(), |name| name.to_ascii());
         let target = name.trim_end_matches('.').to_ascii_lowercase();
         Self { kind: Kind::Dns, address: route.server.clone(), target }
     }
 
-    pub(crate) fn haproxy(route: &ProxyWish) -> Self {
+    pub(crate) fn haproxy(route: &HaProxyRoute) -> Self {
         Self { kind: Kind::HaProxy, address: route.address.clone(), target: route.server.clone() }
     }
 
-    pub(crate) fn proxysql(route: &HostgroupsWish, hostgroup: u32) -> Self {
+    pub(crate) fn proxysql(route: &ProxySqlRoute, hostgroup: u32) -> Self {
         Self { kind: Kind::ProxySql, address: route.address.clone(), target: hostgroup.to_string() }
     }
 
-    pub(crate) fn consul(route: &ConsulWish) -> Self {
+    pub(crate) fn consul(route: &ConsulRoute) -> Self {
         let (scheme, host) = route.url.split_once("://").unwrap_or(("http", &route.url));
         let port = if scheme == "https" { 443 } else { 80 };
         let address = if host.parse::<ServerAddr>().is_ok() { host.to_owned() } else { format!("{host}:{port}") };
         Self { kind: Kind::Consul, address, target: route.key.clone() }
     }
 
-    fn all(routes: &Wishes) -> impl Iterator<Item = Self> {
+    fn all(routes: &ExternalRoutes) -> impl Iterator<Item = Self> {
         let hostgroups = routes.hostgroups.iter().flat_map(|route| {
             iter::once(route.writer).chain(route.reader).map(move |hostgroup| Self::proxysql(route, hostgroup))
         });

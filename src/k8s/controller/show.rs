@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::status::{Shown, render};
+use super::status::{StatusInput, render};
 use crate::{
     api::{FIELD_MANAGER, MysqlClusterStatus, mysql_cluster::DurabilityMode},
     core::id::ClusterKey,
@@ -75,7 +75,7 @@ impl Stored {
     }
 
     /// Returns the status to write, or `None` if the stored status is up to date.
-    fn update(&self, input: &Shown) -> Option<MysqlClusterStatus> {
+    fn update(&self, input: &StatusInput) -> Option<MysqlClusterStatus> {
         let mut status = render(input, &self.status.clone().unwrap_or_default(), Timestamp::now());
         status.semi_sync.take_if(|_| self.ends_semi_sync);
         Some(status).filter(|status| self.status.as_ref() != Some(status))
@@ -84,7 +84,7 @@ impl Stored {
 
 /// The writer of one cluster's status.
 #[derive(Debug)]
-pub struct Shower {
+pub struct StatusWriter {
     api: Api<StoredCluster>,
     key: ClusterKey,
     newest: Option<Stored>,
@@ -92,7 +92,7 @@ pub struct Shower {
     permits: WritePermits,
 }
 
-impl Shower {
+impl StatusWriter {
     /// Creates the status writer for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
@@ -119,8 +119,8 @@ impl Shower {
     }
 
     /// Keeps the stored status in sync with `input` until its sender is dropped. `is_leader` is checked before every write.
-    pub async fn run(mut self, mut input: watch::Receiver<Option<Shown>>, is_leader: impl Fn() -> bool) {
-        let mut written: Option<Shown> = None;
+    pub async fn run(mut self, mut input: watch::Receiver<Option<StatusInput>>, is_leader: impl Fn() -> bool) {
+        let mut written: Option<StatusInput> = None;
         let (mut last, mut held_since, mut permit) = (None, None, None);
         loop {
             let wanted = input.borrow_and_update().clone();
@@ -176,13 +176,13 @@ impl Shower {
     /// time. `held_since` is the time since which writes have been held back for a failover.
     fn earliest(
         &self,
-        wanted: &Shown,
-        written: Option<&Shown>,
+        wanted: &StatusInput,
+        written: Option<&StatusInput>,
         last: Option<Instant>,
         held_since: Option<Instant>,
     ) -> Instant {
         let urgent = written.is_none_or(|old| old.urgent_part() != wanted.urgent_part());
-        let pace = match (wanted.under_way(), urgent) {
+        let pace = match (wanted.is_recovering(), urgent) {
             (false, true) => URGENT_PACE.min(self.pace),
             (false, false) => self.pace,
             (true, true) => RECOVERY_URGENT_PACE,
@@ -197,7 +197,7 @@ impl Shower {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn write(&mut self, input: &Shown) -> Result<bool, CallError> {
+    pub async fn write(&mut self, input: &StatusInput) -> Result<bool, CallError> {
         // A recovery writes its new epoch directly to the stored status, which makes the cached copy stale.
         let is_stale = |stored: &Stored| input.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
         self.newest.take_if(|stored| is_stale(stored) || stored.update(input).is_some());
@@ -233,9 +233,13 @@ impl Shower {
 
 /// Returns how long to hold back `wanted`, so that the write does not conflict with a failover's write to the same
 /// object.
-fn hold_duration(wanted: &Shown) -> Option<Duration> {
-    if wanted.under_way() { Some(RECOVERY_HOLD) } else { wanted.silent().then_some(UNREACHABLE_HOLD) }
+fn hold_duration(wanted: &StatusInput) -> Option<Duration> {
+    if wanted.is_recovering() { Some(RECOVERY_HOLD) } else { wanted.primary_unreachable().then_some(UNREACHABLE_HOLD) }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::StatusWriter as Shower;
 
 #[cfg(test)]
 mod tests {
@@ -264,9 +268,9 @@ mod tests {
         server
     }
 
-    fn writer(server: &ApiServer) -> Shower {
+    fn writer(server: &ApiServer) -> StatusWriter {
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        Shower::new(&server.client(), &key).with_pace(Duration::from_millis(500))
+        StatusWriter::new(&server.client(), &key).with_pace(Duration::from_millis(500))
     }
 
     fn status(server: &ApiServer) -> serde_json::Value {
@@ -325,7 +329,7 @@ mod tests {
         object["status"]["semiSync"] = json!({ "source": "db-1:3306", "acks": 1, "ackers": ["db-2:3306"] });
         server.put("mysqlclusters", &object);
         let problem = Problem { category: "Unreadable".to_owned(), message: "unknown variant".to_owned() };
-        writer(&server).write(&Shown { problem: Some(problem), ..shown() }).await.unwrap();
+        writer(&server).write(&StatusInput { problem: Some(problem), ..shown() }).await.unwrap();
         let conditions = status(&server)["conditions"].as_array().unwrap().clone();
         assert!(conditions.iter().any(|condition| condition["reason"] == "Unreadable"), "{conditions:?}");
         assert_eq!(status(&server)["semiSync"]["acks"], 1, "the last valid spec stays in force");
@@ -360,7 +364,7 @@ mod tests {
         let server = server();
         let of = |epoch, recovering| {
             let view = crate::core::status::ClusterView { epoch: Epoch(epoch), recovering: Some(recovering), ..view() };
-            Some(Shown { view: Some(view), ..shown() })
+            Some(StatusInput { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(of(3, Epoch(4)));
         let task = tokio::spawn(writer(&server).run(receiver, || true));
@@ -377,7 +381,7 @@ mod tests {
         let of = |epoch, recovering: Option<u64>| {
             let recovering = recovering.map(Epoch);
             let view = crate::core::status::ClusterView { epoch: Epoch(epoch), recovering, ..view() };
-            Some(Shown { view: Some(view), ..shown() })
+            Some(StatusInput { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(of(3, None));
         let task = tokio::spawn(writer(&server).run(receiver, || true));
@@ -408,7 +412,7 @@ mod tests {
         sleep(Duration::from_millis(400)).await;
         let mut silent = shown();
         let view = silent.view.as_mut().unwrap();
-        view.writable = crate::core::status::Answer::new(None, "Unreachable", "db-1:3306 does not respond");
+        view.writable = crate::core::status::ConditionValue::new(None, "Unreachable", "db-1:3306 does not respond");
         sender.send_replace(Some(silent));
         sleep(Duration::from_millis(600)).await;
         assert_eq!(server.writes().len(), 1, "the write is held back in case a failover starts");
@@ -422,7 +426,7 @@ mod tests {
         let recovering = |message: &str| {
             let mut view = crate::core::status::ClusterView { recovering: Some(Epoch(3)), ..view() };
             view.analyses[0].message = message.to_owned();
-            Some(Shown { view: Some(view), ..shown() })
+            Some(StatusInput { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(recovering("first"));
         let task = tokio::spawn(writer(&server).run(receiver, || true));
@@ -435,7 +439,8 @@ mod tests {
         assert_eq!(server.writes().len(), 1, "ordinary changes are delayed");
         let mut blocked = recovering("third");
         let view = blocked.as_mut().and_then(|shown| shown.view.as_mut()).unwrap();
-        view.writable = crate::core::status::Answer::new(Some(false), "Blocked", "waiting for a semi-sync replica");
+        view.writable =
+            crate::core::status::ConditionValue::new(Some(false), "Blocked", "waiting for a semi-sync replica");
         sender.send_replace(blocked);
         soon(|| status(&server)["conditions"][4]["reason"] == "Blocked").await;
         assert_eq!(server.writes().len(), 2);

@@ -21,9 +21,9 @@ use crate::{
         id::{Epoch, ServerAddr},
         reason::Reason,
         recovery::{Phase, Verdict},
-        status::{Answer, ClusterView, Reachability, ServerView},
+        status::{ClusterView, ConditionValue, Reachability, ServerView},
     },
-    k8s::conditions::{self, Wanted},
+    k8s::conditions::{self, DesiredCondition},
     telemetry::metrics::phase_name,
 };
 
@@ -67,7 +67,7 @@ pub struct Exported {
 
 /// All inputs from which the status of a `MysqlCluster` is rendered.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Shown {
+pub struct StatusInput {
     /// The `metadata.generation` that this state reflects.
     pub generation: Option<i64>,
     /// Display name of the cluster. A name that a query on the primary returns takes precedence.
@@ -92,7 +92,7 @@ pub struct Shown {
     pub routes: Option<Problem>,
 }
 
-impl Shown {
+impl StatusInput {
     /// Returns the fields whose changes must be written without the usual delay: the primary, the epoch, writability,
     /// the start or end of a recovery, and a problem with the spec. Intermediate phases are left out, because the
     /// `MysqlFailover` record reports them.
@@ -111,14 +111,14 @@ impl Shown {
     /// Checks whether a recovery is running according to the engine or to its record. Either of the two can show it
     /// first.
     #[must_use]
-    pub fn under_way(&self) -> bool {
+    pub fn is_recovering(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
         recovering || self.last_failover.as_ref().is_some_and(|last| !is_finished(last))
     }
 
     /// Checks whether the primary is unreachable and no failover has started yet.
     #[must_use]
-    pub fn silent(&self) -> bool {
+    pub fn primary_unreachable(&self) -> bool {
         self.view.as_ref().is_some_and(|view| Reason::Unreachable.is(view.writable.reason))
     }
 
@@ -151,7 +151,7 @@ pub(super) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr
 
 /// Renders the new status from `input` and the currently stored status `previous`.
 #[must_use]
-pub fn render(input: &Shown, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
+pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
     let queried_name = input.view.as_ref().and_then(|view| view.name.clone());
     let mut status = MysqlClusterStatus {
         observed_generation: input.generation,
@@ -251,13 +251,13 @@ fn server(view: &ServerView) -> ServerStatus {
     }
 }
 
-fn condition_of(type_: &'static str, answer: &Answer) -> Wanted {
+fn condition_of(type_: &'static str, answer: &ConditionValue) -> DesiredCondition {
     let truth = answer.value.map_or(Truth::Unknown, Truth::from);
-    Wanted::new(type_, truth, answer.reason, &answer.message)
+    DesiredCondition::new(type_, truth, answer.reason, &answer.message)
 }
 
 /// Returns all conditions in the order in which the status lists them.
-fn wanted(input: &Shown) -> Vec<Wanted> {
+fn wanted(input: &StatusInput) -> Vec<DesiredCondition> {
     let mut wanted = match &input.view {
         Some(view) => conditions_of_view(view),
         None => conditions_without_view(input.problem.is_none()),
@@ -266,12 +266,12 @@ fn wanted(input: &Shown) -> Vec<Wanted> {
     if let Some(problem) = stalled {
         let concerned = |type_| type_ == "Ready" || (type_ == "FailoverReady" && input.view.is_none());
         for one in wanted.iter_mut().filter(|one| concerned(one.type_)) {
-            *one = Wanted::new(one.type_, Truth::False, &problem.category, &problem.message);
+            *one = DesiredCondition::new(one.type_, Truth::False, &problem.category, &problem.message);
         }
     }
     wanted.push(match stalled.or(input.routes.as_ref()) {
-        Some(problem) => Wanted::new("Stalled", Truth::True, &problem.category, &problem.message),
-        None => Wanted::new("Stalled", Truth::False, "Served", ""),
+        Some(problem) => DesiredCondition::new("Stalled", Truth::True, &problem.category, &problem.message),
+        None => DesiredCondition::new("Stalled", Truth::False, "Served", ""),
     });
     wanted.extend(warning(input));
     wanted
@@ -281,24 +281,24 @@ fn wanted(input: &Shown) -> Vec<Wanted> {
 const SPEC_WARNING: &str = "SpecWarning";
 
 /// Returns the condition [`SPEC_WARNING`], with the reason of the first warning and the messages of all.
-fn warning(input: &Shown) -> Option<Wanted> {
+fn warning(input: &StatusInput) -> Option<DesiredCondition> {
     let warnings = &input.view.as_ref()?.warnings;
     let messages: Vec<_> = warnings.iter().map(|warning| warning.message.as_str()).collect();
-    Some(Wanted::new(SPEC_WARNING, Truth::True, warnings.first()?.reason, &messages.join(". ")))
+    Some(DesiredCondition::new(SPEC_WARNING, Truth::True, warnings.first()?.reason, &messages.join(". ")))
 }
 
-fn conditions_of_view(view: &ClusterView) -> Vec<Wanted> {
+fn conditions_of_view(view: &ClusterView) -> Vec<DesiredCondition> {
     let readiness = &view.readiness;
     let reconciling = match view.recovering {
         Some(epoch) => {
             let message = format!("a failover, switchover or other recovery is in progress (epoch {epoch})");
-            Wanted::new("Reconciling", Truth::True, "Recovering", &message)
+            DesiredCondition::new("Reconciling", Truth::True, "Recovering", &message)
         }
-        None => Wanted::new("Reconciling", Truth::False, "Idle", ""),
+        None => DesiredCondition::new("Reconciling", Truth::False, "Idle", ""),
     };
     vec![
         condition_of("Ready", &view.ready),
-        Wanted::new("FailoverReady", Truth::from(readiness.ready), readiness.reason, &failover_message(view)),
+        DesiredCondition::new("FailoverReady", Truth::from(readiness.ready), readiness.reason, &failover_message(view)),
         condition_of("Replicating", &view.replicating),
         condition_of("Durable", &view.durable),
         condition_of("Writable", &view.writable),
@@ -321,18 +321,22 @@ fn failover_message(view: &ClusterView) -> String {
 
 /// Returns the conditions of a cluster without probe results. `starting` is true if probing is starting, and false if
 /// the object is rejected.
-fn conditions_without_view(starting: bool) -> Vec<Wanted> {
+fn conditions_without_view(starting: bool) -> Vec<DesiredCondition> {
     let (reason, message) = if starting {
         ("Starting", "waiting for the first probes of the servers")
     } else {
         (NOT_SERVED, "Baton does not manage this cluster; the Stalled condition gives the reason")
     };
-    let unknown = |type_| Wanted::new(type_, Truth::Unknown, reason, message);
+    let unknown = |type_| DesiredCondition::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =
         ["Ready", "FailoverReady", "Replicating", "Durable", "Writable", "Paused", "TlsVerified"].map(unknown).into();
-    wanted.push(Wanted::new("Reconciling", Truth::from(starting), reason, message));
+    wanted.push(DesiredCondition::new("Reconciling", Truth::from(starting), reason, message));
     wanted
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::StatusInput as Shown;
 
 #[cfg(test)]
 pub(crate) mod tests;

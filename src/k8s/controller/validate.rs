@@ -41,15 +41,15 @@ use crate::{
     k8s::{
         exports, hooks, names,
         records::{membership::membership, rebuild},
-        routing::{Wish, outside::Wishes},
+        routing::{ServiceConfig, outside::ExternalRoutes},
         secrets::{Loaded, SecretError},
     },
 };
 
 pub(super) use self::routing::external_routes;
 pub use self::{
-    routing::{routes, wish},
-    servers::{servers, told, under_maintenance},
+    routing::{primary_service_config, routes},
+    servers::{listed_addresses, servers, under_maintenance},
 };
 
 /// Reasons for rejecting a `MysqlCluster`.
@@ -207,13 +207,13 @@ pub struct Desired {
     /// `spec.hooks`.
     pub hooks: Vec<wire::Hook>,
     /// The Service that points to the primary.
-    pub routing: Option<Wish>,
+    pub routing: Option<ServiceConfig>,
     /// All other routes: DNS, proxies, Consul keys and the replica Service.
-    pub routes: Wishes,
+    pub routes: ExternalRoutes,
     /// Servers whose pods are being deleted, with the UID of each pod.
     pub leaving: BTreeMap<ServerAddr, String>,
     /// Settings for exporting errant transactions.
-    pub export: Option<exports::Wish>,
+    pub export: Option<exports::ExportSettings>,
     /// Servers whose errant transactions have been exported according to the status, with the name of the export Job.
     pub saved: BTreeMap<ServerAddr, String>,
     /// `status.rebuilt`: the failover for whose old primary a rebuild has already been started.
@@ -295,11 +295,11 @@ pub fn validate(
         policy,
         invalid_name: names::invalid_in(spec),
         hooks: spec.hooks.clone(),
-        routing: wish(spec),
+        routing: primary_service_config(spec),
         routes: routing::external_routes(&cluster.name_any(), spec),
         leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
-        export: exports::wish(spec, pods),
-        saved: exports::saved(&status),
+        export: exports::export_settings(spec, pods),
+        saved: exports::exported_servers(&status),
         rebuilds: rebuild::rebuilds(&status),
         rebuilt: status.rebuilt.clone(),
         known: servers::known(&status),
@@ -444,6 +444,10 @@ fn connect(
         heartbeat_ms: failover::detection(spec).heartbeat_ms,
     })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{listed_addresses as told, primary_service_config as wish};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -140,7 +140,7 @@ impl Members {
 }
 
 /// Returns the first field of `template` that only the inventory may determine.
-pub fn twice(template: &Map<String, Value>) -> Option<&'static str> {
+pub fn inventory_field_in(template: &Map<String, Value>) -> Option<&'static str> {
     INVENTORY_FIELDS.into_iter().find(|field| template.contains_key(*field))
 }
 
@@ -171,6 +171,10 @@ fn spec(listed: &Listed, template: &Map<String, Value>) -> Value {
     }
     Value::Object(spec)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::inventory_field_in as twice;
 
 #[cfg(test)]
 mod tests {
@@ -223,6 +227,6 @@ mod tests {
     #[test]
     fn template_must_not_set_fields_that_come_from_the_inventory() {
         let template = json!({ "servers": [] });
-        assert_eq!(twice(template.as_object().unwrap()), Some("servers"));
+        assert_eq!(inventory_field_in(template.as_object().unwrap()), Some("servers"));
     }
 }

@@ -40,7 +40,7 @@ fn job_with(options: Option<PodOptions>, what: &Value, on: Event, template: Opti
         options,
     };
     let (key, run) = (key(), Run { hook: "ask".to_owned(), on });
-    let occasion = Occasion { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
+    let occasion = HookInvocation { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
     let event_vars = [("BATON_REASON", "$(BATON_RECORD)".to_owned())];
     json!(jobs::job(&setup, &occasion.task(&hook(what), &event_vars, template)))
 }
@@ -58,8 +58,8 @@ fn hook_pods_are_restricted_and_have_no_token_by_default() {
         let pod = &job(what, Event::PostFailover, None)["spec"]["template"]["spec"];
         let account = (&pod["automountServiceAccountToken"], &pod["serviceAccountName"]);
         assert_eq!(account, (&json!(false), &Value::Null), "{what}");
-        assert_eq!(pod["securityContext"], json!(confined()), "{what}");
-        let mut rights = json!(without_rights());
+        assert_eq!(pod["securityContext"], json!(restricted_pod_context()), "{what}");
+        let mut rights = json!(restricted_container_context());
         if *what != own {
             rights["readOnlyRootFilesystem"] = json!(true);
         }
@@ -73,7 +73,9 @@ fn hook_pods_are_restricted_and_have_no_token_by_default() {
 #[test]
 fn variable_reference_in_a_shell_script_is_rejected() {
     let line = |command: &[&str], args: &[&str]| {
-        unsafe_line(&hook(&json!({ "job": { "image": "localhost/tools", "command": command, "args": args } })))
+        unsafe_shell_reference(&hook(
+            &json!({ "job": { "image": "localhost/tools", "command": command, "args": args } }),
+        ))
     };
     let wanted =
         r#"the shell script uses $(BATON_REASON), which would run the value as code; write "$BATON_REASON" instead"#;
@@ -103,7 +105,7 @@ fn variable_reference_as_a_program_argument_is_accepted() {
     ];
     for (command, args) in harmless {
         let what = json!({ "job": { "image": "localhost/tools", "command": command, "args": args } });
-        assert_eq!(unsafe_line(&hook(&what)), None, "{command:?} {args:?}");
+        assert_eq!(unsafe_shell_reference(&hook(&what)), None, "{command:?} {args:?}");
     }
 }
 
@@ -220,7 +222,7 @@ fn expanded(text: &str, env: &std::collections::BTreeMap<String, String>) -> Str
 /// Runs `container` as a `job` hook and from a PodTemplate, with `reason`. Returns its output, which must be the same.
 fn output(container: &Value, reason: &str) -> String {
     let (key, run) = (key(), Run { hook: "ask".to_owned(), on: Event::PostFailover });
-    let occasion = Occasion { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
+    let occasion = HookInvocation { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
     let mut container = container.clone();
     (container["name"], container["image"]) = (json!("own"), json!("localhost/tools"));
     let template = serde_json::from_value(json!({ "spec": { "containers": [container] } })).unwrap();

@@ -92,14 +92,17 @@ pub fn parse<T: DeserializeOwned + Serialize>(text: &str) -> Result<T, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::k8s::jobs::pod::confined;
+    use crate::k8s::jobs::pod::restricted_pod_context;
 
     #[test]
     fn jobs_get_no_fixed_uid_when_openshift_assigned_the_uid_of_the_operator() {
         let user = |options: PodOptions, uid| {
-            let pod = PodSpec { security_context: Some(confined()), ..PodSpec::default() };
+            let pod = PodSpec { security_context: Some(restricted_pod_context()), ..PodSpec::default() };
             let context = options.for_operator_uid(uid).configure(pod, None).security_context.unwrap();
-            assert_eq!((context.run_as_non_root, &context.seccomp_profile), (Some(true), &confined().seccomp_profile));
+            assert_eq!(
+                (context.run_as_non_root, &context.seccomp_profile),
+                (Some(true), &restricted_pod_context().seccomp_profile)
+            );
             (context.run_as_user, context.run_as_group, context.fs_group)
         };
         assert_eq!(user(PodOptions::default(), Some(1_000_680_000)), (None, None, None));

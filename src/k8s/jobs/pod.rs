@@ -83,7 +83,7 @@ pub fn of(setup: &Setup, program: &Program) -> PodSpec {
         automount_service_account_token: Some(program.token),
         enable_service_links: Some(false),
         image_pull_secrets: Some(secrets.collect()),
-        security_context: Some(confined()),
+        security_context: Some(restricted_pod_context()),
         volumes: Some(program.volumes.iter().map(|(volume, ..)| volume.clone()).chain([tmp()]).collect()),
         ..PodSpec::default()
     }
@@ -91,7 +91,7 @@ pub fn of(setup: &Setup, program: &Program) -> PodSpec {
 
 /// Returns a pod security context that meets the "restricted" Pod Security Standard.
 #[must_use]
-pub fn confined() -> PodSecurityContext {
+pub fn restricted_pod_context() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
         run_as_user: Some(USER),
@@ -104,7 +104,7 @@ pub fn confined() -> PodSecurityContext {
 
 /// Returns a container security context that meets the "restricted" Pod Security Standard.
 #[must_use]
-pub fn without_rights() -> SecurityContext {
+pub fn restricted_container_context() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None }),
@@ -144,7 +144,10 @@ fn container(setup: &Setup, program: &Program) -> Container {
         image_pull_policy: setup.pull_policy.clone(),
         args: Some(program.args.clone()),
         env: Some([pod_name].into_iter().chain(program.env.iter().cloned()).collect()),
-        security_context: Some(SecurityContext { read_only_root_filesystem: Some(true), ..without_rights() }),
+        security_context: Some(SecurityContext {
+            read_only_root_filesystem: Some(true),
+            ..restricted_container_context()
+        }),
         resources: Some(ResourceRequirements {
             requests: Some([quantity("cpu", &setup.cpu), quantity("memory", &setup.memory)].into()),
             limits: Some([quantity("memory", &setup.memory_limit)].into()),
@@ -174,3 +177,7 @@ pub fn secret_volume(name: &str, of: &str) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(of.to_owned()), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{restricted_container_context as without_rights, restricted_pod_context as confined};

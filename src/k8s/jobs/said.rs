@@ -18,7 +18,7 @@ const LOG_MAX: (i64, i64) = (10, 262_144);
 
 /// Result of the newest pod of a Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
+pub struct PodResult {
     /// The pod has succeeded. The Job's status shows that about a second later.
     pub succeeded: bool,
     /// The pod's termination message if it wrote one, otherwise the reason why it failed or does not start.
@@ -39,7 +39,7 @@ impl Jobs {
     /// last reason why one could not be created, however old that is. Returns `None` if neither is available.
     ///
     /// Pods are selected by the Job's UID, because its name is predictable and any pod could be labeled with it.
-    pub async fn told(&self, namespace: &str, uid: &str) -> Option<Result<Told, String>> {
+    pub async fn pod_result(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("batch.kubernetes.io/controller-uid={uid}"));
         let pods = within(BUDGET, "list the Job's pods", api.list(&params)).await.ok()?.items;
@@ -78,11 +78,11 @@ impl Jobs {
     }
 }
 
-fn pod_result(pod: &Pod) -> Told {
+fn pod_result(pod: &Pod) -> PodResult {
     let succeeded = pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Succeeded"));
     let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
     let log = container.map(|container| Log { pod: pod.name_any(), container: container.name.clone() });
-    Told { succeeded, said: pod_message(pod, succeeded), log }
+    PodResult { succeeded, said: pod_message(pod, succeeded), log }
 }
 
 fn pod_message(pod: &Pod, succeeded: bool) -> Option<String> {
@@ -112,6 +112,10 @@ fn tail(text: &str) -> Option<String> {
     Some(text.chars().skip(skip).collect()).filter(|text: &String| !text.is_empty())
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PodResult as Told;
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -130,9 +134,9 @@ mod tests {
         let ended = |message: &str| pod("Succeeded", &json!({ "terminated": { "exitCode": 0, "message": message } }));
         assert_eq!(
             pod_result(&ended("ticket 42\n")),
-            Told { succeeded: true, said: Some("ticket 42".to_owned()), log: None }
+            PodResult { succeeded: true, said: Some("ticket 42".to_owned()), log: None }
         );
-        assert_eq!(pod_result(&ended("")), Told { succeeded: true, said: None, log: None });
+        assert_eq!(pod_result(&ended("")), PodResult { succeeded: true, said: None, log: None });
         let long = pod_result(&ended(&"x".repeat(5000))).said.unwrap();
         assert_eq!(long.len(), MESSAGE_LEN_MAX);
     }

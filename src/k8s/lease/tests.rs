@@ -94,7 +94,7 @@ async fn a_released_lease_is_taken_and_renewed_with_one_request_a_period() {
             "acquireTime": "2026-01-01T00:00:00.000000Z", "renewTime": "2026-01-01T00:00:00.800000Z"})
     );
     let holder = Some("a".to_owned());
-    let standing = Standing { leader_until: Some(Mono(2_800)), holder, transitions: 5, unwanted: false };
+    let standing = ElectionState { leader_until: Some(Mono(2_800)), holder, transitions: 5, unwanted: false };
     assert_eq!(a.leader.standing(), standing);
 }
 

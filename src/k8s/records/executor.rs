@@ -19,7 +19,7 @@ use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
     core::{
         election::LEASE_MS_MAX,
-        recovery::{Hold, Recovery},
+        recovery::{JobReservation, Recovery},
     },
     engine::ports::JournalError,
     k8s::deadline::within,
@@ -34,7 +34,7 @@ const COMPLETE_MS: u64 = 5_000;
 
 /// State of a record from the point of view of its Job.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Found {
+pub enum DelegationState {
     /// The leader has handed the record to the Job, which may acquire the executor lease.
     Left,
     /// The leader is still executing the recovery, and may hand it to the Job later.
@@ -45,31 +45,31 @@ pub enum Found {
 
 /// Returns the state of a record for the Job process with the identity `identity`.
 #[must_use]
-pub fn found(record: &MysqlFailover, identity: &str) -> Found {
-    let Some(status) = &record.status else { return Found::Waiting };
+pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
+    let Some(status) = &record.status else { return DelegationState::Waiting };
     let phase = status.phase.map(read_phase).unwrap_or_default();
     let name = record.name_any();
     let executed = executed_by(&name, status.executor.as_deref());
     if phase.finished() {
-        return Found::Over(format!("MysqlFailover {name} has already finished in phase {phase:?}"));
+        return DelegationState::Over(format!("MysqlFailover {name} has already finished in phase {phase:?}"));
     }
     let Some(job) = &status.job else {
-        return Found::Over(format!("MysqlFailover {name} is not delegated to a Job"));
+        return DelegationState::Over(format!("MysqlFailover {name} is not delegated to a Job"));
     };
     match (&job.message, &status.executor) {
-        (Some(message), _) => Found::Over(format!("{executed}: {message}")),
-        (None, None) => Found::Left,
+        (Some(message), _) => DelegationState::Over(format!("{executed}: {message}")),
+        (None, None) => DelegationState::Left,
         // This process already acquired the executor lease, but the response was lost or a later step failed. It may
         // acquire the lease again.
-        (None, Some(executor)) if status.claim.is_some() && executor == identity => Found::Left,
-        (None, Some(_)) if status.claim.is_some() => Found::Over(executed),
-        (None, Some(_)) => Found::Waiting,
+        (None, Some(executor)) if status.claim.is_some() && executor == identity => DelegationState::Left,
+        (None, Some(_)) if status.claim.is_some() => DelegationState::Over(executed),
+        (None, Some(_)) => DelegationState::Waiting,
     }
 }
 
 /// Returns how long the leader must wait before it takes over an unfinished record that is handed to a Job or leased by
 /// one. Returns `None` if the leader need not wait.
-pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
+pub(super) fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     let status = record.status.as_ref()?;
     let job = status.job.as_ref().filter(|job| job.message.is_none())?;
     let (patience_ms, what) = match (&status.claim, &status.executor) {
@@ -84,7 +84,7 @@ pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
     };
     let patience_ms = patience_ms.min(LEASE_MS_MAX);
     let version = record.resource_version().unwrap_or_default();
-    Some(Hold { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
+    Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
 }
 
 /// Checks whether the record has already been handed to its Job, so that the write that hands it over can be skipped.
@@ -120,7 +120,12 @@ impl Records {
     ///
     /// # Errors
     /// As [`Self::begin`].
-    pub async fn claim(&self, name: &str, executor: &str, expired: Option<&Hold>) -> Result<Recovery, JournalError> {
+    pub async fn claim(
+        &self,
+        name: &str,
+        executor: &str,
+        expired: Option<&JobReservation>,
+    ) -> Result<Recovery, JournalError> {
         let mut record = self.record(name).await?;
         if record.spec.cluster_name != self.key.name {
             return Err(JournalError::Lost(format!("MysqlFailover {name} belongs to another cluster")));
@@ -163,7 +168,7 @@ impl Records {
         record: &MysqlFailover,
         recovery: &mut Recovery,
         executor: &str,
-        expired: Option<&Hold>,
+        expired: Option<&JobReservation>,
     ) -> Result<(), JournalError> {
         let hold = hold(record);
         let held_elsewhere = |name: String| {
@@ -187,7 +192,7 @@ impl Records {
     ///
     /// # Errors
     /// As [`Self::begin`].
-    pub async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
+    pub async fn delegate_to_job(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
         Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await
     }
@@ -225,12 +230,16 @@ impl Records {
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
-    pub async fn look(&self, name: &str, identity: &str) -> Result<Found, JournalError> {
+    pub async fn read_delegation_state(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
         let get = self.records.get_opt(name);
         let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
         Ok(record.map_or_else(
-            || Found::Over(format!("MysqlFailover {name} was deleted")),
-            |record| found(&record, identity),
+            || DelegationState::Over(format!("MysqlFailover {name} was deleted")),
+            |record| delegation_state(&record, identity),
         ))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{DelegationState as Found, delegation_state as found};

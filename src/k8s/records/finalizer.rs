@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::{Records, stored::StoredCluster};
 use crate::{
     api::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
-    engine::turns::Turns,
+    engine::turns::RecoveryLimiter,
     k8s::{
         cache,
         deadline::{CallError, within},
@@ -72,7 +72,7 @@ impl Records {
     /// Makes this store add and remove the recovery finalizer. It makes no patches while the limiter `limiter` shows many
     /// concurrent recoveries.
     #[must_use]
-    pub fn with_finalizers(self, limiter: Turns) -> Self {
+    pub fn with_finalizers(self, limiter: RecoveryLimiter) -> Self {
         Self { limiter: Some(limiter), ..self }
     }
 

@@ -19,7 +19,7 @@ use crate::{
     },
     core::{
         id::{Epoch, ServerAddr},
-        recovery::{Hold, Phase, Recovery, RecoveryKind},
+        recovery::{JobReservation, Phase, Recovery, RecoveryKind},
         relocation::hold::Earlier,
         request::Request,
         throttle::Past,
@@ -39,7 +39,7 @@ pub struct History {
     pub switching: bool,
     /// Set if the `unfinished` recovery is handed to a Job or leased by one, so that the leader must wait before it
     /// takes over.
-    pub hold: Option<Hold>,
+    pub hold: Option<JobReservation>,
     /// The newest recovery that promoted another server to primary.
     pub last: Option<Recovery>,
     /// Forced failovers that users have requested and that have not started, oldest first.
@@ -207,7 +207,7 @@ fn request(record: &MysqlFailover) -> Option<Request> {
 
 /// Checks whether a recovery has started and no user has acknowledged it.
 #[must_use]
-pub fn unnoted(record: &MysqlFailover) -> bool {
+pub fn is_unacknowledged(record: &MysqlFailover) -> bool {
     phase(record).is_some() && !record.acknowledged()
 }
 
@@ -264,3 +264,7 @@ pub fn surplus<'a>(
     };
     beyond(primary, keep_primary).chain(beyond(others, keep)).filter(|record| !blocks(record)).collect()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::is_unacknowledged as unnoted;

@@ -22,7 +22,7 @@ const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Progress or result of one hook run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ran {
+pub struct HookRunState {
     /// Hook name and event.
     pub run: Run,
     /// Name of the hook's Job, or `None` if none was created.
@@ -33,7 +33,7 @@ pub struct Ran {
     pub said: Option<String>,
 }
 
-impl Ran {
+impl HookRunState {
     /// Creates a pending run that has no Job yet.
     #[must_use]
     pub fn fresh(run: Run) -> Self {
@@ -41,7 +41,7 @@ impl Ran {
     }
 }
 
-fn ran_of(status: &HookStatus) -> Ran {
+fn ran_of(status: &HookStatus) -> HookRunState {
     let outcome = match status.outcome {
         HookOutcome::Pending => Outcome::Pending,
         HookOutcome::Running => Outcome::Running,
@@ -49,12 +49,17 @@ fn ran_of(status: &HookStatus) -> Ran {
         HookOutcome::Failed => Outcome::Failed(status.message.clone().unwrap_or_default()),
     };
     let said = status.message.clone().filter(|_| outcome == Outcome::Succeeded);
-    Ran { run: Run { hook: status.name.clone(), on: read_event(status.on) }, job: status.job.clone(), outcome, said }
+    HookRunState {
+        run: Run { hook: status.name.clone(), on: read_event(status.on) },
+        job: status.job.clone(),
+        outcome,
+        said,
+    }
 }
 
 /// Converts a hook run to its status entry.
 #[must_use]
-pub fn status_of(ran: &Ran) -> HookStatus {
+pub fn status_of(ran: &HookRunState) -> HookStatus {
     let (outcome, message) = match &ran.outcome {
         Outcome::Pending => (HookOutcome::Pending, None),
         Outcome::Running => (HookOutcome::Running, None),
@@ -67,7 +72,7 @@ pub fn status_of(ran: &Ran) -> HookStatus {
 
 /// Returns the recoveries of `cluster` that have a hook run without a persisted result, each with all of its runs.
 #[must_use]
-pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<Ran>)> {
+pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
     let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
     let of = |record: &&MysqlFailover| {
         record.spec.cluster_name == cluster && record.status.iter().any(|status| status.hooks.iter().any(open))
@@ -86,7 +91,7 @@ impl Records {
     /// # Errors
     /// [`JournalError::Lost`] if the record was deleted, or replaced by another with the same name.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
-    pub async fn ran(&self, recovery: &Recovery, runs: &[Ran]) -> Result<(), JournalError> {
+    pub async fn save_hook_runs(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
         let name = &recovery.record;
         let wanted: Vec<_> = runs.iter().map(status_of).collect();
         for _ in 0..CAS_ATTEMPTS_MAX {
@@ -113,3 +118,7 @@ impl Records {
         Err(contended("MysqlFailover", name))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::HookRunState as Ran;

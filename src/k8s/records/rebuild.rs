@@ -30,7 +30,7 @@ const WRITE: &str = "persist the rebuild state in the MysqlCluster status";
 
 /// Preconditions that the stored `MysqlCluster` must still meet when a rebuild starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Basis {
+pub struct RebuildPreconditions {
     /// The `metadata.generation` of the spec on which the decision was based.
     pub generation: Option<i64>,
     /// Expected `status.epoch`.
@@ -59,7 +59,7 @@ impl Records {
         addr: &ServerAddr,
         from: Option<&Rebuild>,
         to: Option<&Rebuild>,
-        basis: Option<&Basis>,
+        basis: Option<&RebuildPreconditions>,
     ) -> Result<(), JournalError> {
         self.update_status(WRITE, |cluster, status| {
             if let Some(problem) = basis.and_then(|basis| unmet_precondition(cluster, status, addr, basis)) {
@@ -115,7 +115,12 @@ impl Records {
     ///
     /// # Errors
     /// [`JournalError`].
-    pub async fn doubt(&self, addr: &ServerAddr, record: &str, reason: &str) -> Result<(), JournalError> {
+    pub async fn mark_possibly_confirmed(
+        &self,
+        addr: &ServerAddr,
+        record: &str,
+        reason: &str,
+    ) -> Result<(), JournalError> {
         self.update_status(WRITE, |_, status| {
             let same = |entry: &&mut QuarantineStatus| {
                 entry.address == addr.to_string() && entry.record.as_deref() == Some(record)
@@ -139,7 +144,7 @@ fn unmet_precondition(
     cluster: &StoredCluster,
     status: &MysqlClusterStatus,
     addr: &ServerAddr,
-    basis: &Basis,
+    basis: &RebuildPreconditions,
 ) -> Option<String> {
     let epoch = status.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default();
     let running = |entry: &&QuarantineStatus| {
@@ -195,7 +200,7 @@ pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
 
 /// Checks whether a quarantine entry must be kept because its rebuild is running, or failed after it had started.
 #[must_use]
-pub fn stays(entry: &QuarantineStatus) -> bool {
+pub fn must_keep_entry(entry: &QuarantineStatus) -> bool {
     entry.rebuild.as_ref().is_some_and(|rebuild| self::rebuild(rebuild).unusable())
 }
 
@@ -228,3 +233,7 @@ fn to_status(rebuild: &Rebuild) -> RebuildStatus {
         message: Some(rebuild.message.clone()).filter(|message| !message.is_empty()),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{RebuildPreconditions as Basis, must_keep_entry as stays};

@@ -24,7 +24,7 @@ use crate::{
         hook::Run,
         id::{AddrError, Epoch, ServerAddr},
         recovery::{
-            CandidateRecord, Cause, Evidence, JobRecord, Loss, Outcome, Part, Phase, Recovery, RecoveryKind,
+            CandidateRecord, Cause, Evidence, FailedRole, JobRecord, Loss, Outcome, Phase, Recovery, RecoveryKind,
             StepRecord, Switchover, Timings, Verdict,
         },
     },
@@ -77,19 +77,19 @@ pub fn cause_of(cause: &Cause) -> FailoverCause {
 
 /// Converts the failed server's role to `spec.role` of a record.
 #[must_use]
-pub fn role_of(part: Part) -> LostRole {
+pub fn role_of(part: FailedRole) -> LostRole {
     match part {
-        Part::Primary => LostRole::Primary,
-        Part::IntermediatePrimary => LostRole::IntermediatePrimary,
+        FailedRole::Primary => LostRole::Primary,
+        FailedRole::IntermediatePrimary => LostRole::IntermediatePrimary,
     }
 }
 
 /// Converts `spec.role` of a record to its core form.
 #[must_use]
-pub fn read_role(role: LostRole) -> Part {
+pub fn read_role(role: LostRole) -> FailedRole {
     match role {
-        LostRole::Primary => Part::Primary,
-        LostRole::IntermediatePrimary => Part::IntermediatePrimary,
+        LostRole::Primary => FailedRole::Primary,
+        LostRole::IntermediatePrimary => FailedRole::IntermediatePrimary,
     }
 }
 

@@ -8,7 +8,7 @@ use kube::{
 };
 
 use super::{
-    Wish,
+    ServiceConfig,
     objects::{is_of, made_by_baton, owned_by_uid},
 };
 use crate::{
@@ -21,7 +21,12 @@ use crate::{
 ///
 /// # Errors
 /// [`CallError`].
-pub async fn remove(client: &Client, key: &ClusterKey, uid: &str, configs: &[Wish]) -> Result<usize, CallError> {
+pub async fn remove(
+    client: &Client,
+    key: &ClusterKey,
+    uid: &str,
+    configs: &[ServiceConfig],
+) -> Result<usize, CallError> {
     let slices: Api<EndpointSlice> = Api::namespaced(client.clone(), &key.namespace);
     let params = ListParams::default().labels(&made_by_baton(key));
     let found = call("list the EndpointSlices", slices.list(&params)).await?;
@@ -49,7 +54,7 @@ mod tests {
     use super::*;
     use crate::{
         core::id::ServerAddr,
-        k8s::routing::{Part, Routing, readers::Readers},
+        k8s::routing::{Routing, ServiceRole, readers::Readers},
         testing::api_server::ApiServer,
     };
 
@@ -57,11 +62,14 @@ mod tests {
     async fn service_that_changes_its_role_loses_its_old_slices() {
         let server = ApiServer::new();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let config = |part| Wish { service: "db".to_owned(), port: 3306, part };
+        let config = |part| ServiceConfig { service: "db".to_owned(), port: 3306, part };
         let addr = |text: &str| text.parse::<ServerAddr>().unwrap();
         let readers = Readers::new(&server.client(), key.clone(), "uid-1");
-        readers.lead(&config(Part::Replica), &[addr("10.0.0.2:3306")].into(), &BTreeSet::new()).await.unwrap();
-        let routing = Routing::new(&server.client(), key.clone(), "uid-1", config(Part::Primary));
+        readers
+            .route_to(&config(ServiceRole::Replica), &[addr("10.0.0.2:3306")].into(), &BTreeSet::new())
+            .await
+            .unwrap();
+        let routing = Routing::new(&server.client(), key.clone(), "uid-1", config(ServiceRole::Primary));
         routing.ensure().await.unwrap();
         routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
         let there = |name| server.object("endpointslices", "default", name).is_some();
@@ -69,7 +77,7 @@ mod tests {
 
         let client = server.client();
         assert_eq!(remove(&client, &key, "uid-2", &[]).await.unwrap(), 0, "slices of another owner are kept");
-        assert_eq!(remove(&client, &key, "uid-1", &[config(Part::Primary)]).await.unwrap(), 1);
+        assert_eq!(remove(&client, &key, "uid-1", &[config(ServiceRole::Primary)]).await.unwrap(), 1);
         assert!(!there("db-baton-3306") && there("db-baton"));
         assert_eq!(remove(&client, &key, "uid-1", &[]).await.unwrap(), 1);
         assert!(!there("db-baton"));

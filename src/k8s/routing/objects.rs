@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
-use super::{Part, Wish};
+use super::{ServiceConfig, ServiceRole};
 use crate::{
     api::{GROUP, LABEL_CLUSTER, LABEL_ROLE},
     core::id::{ClusterKey, ServerAddr},
@@ -61,14 +61,14 @@ pub fn slice_name(service: &str, family: Family) -> String {
     }
 }
 
-fn role(part: Part) -> &'static str {
+fn role(part: ServiceRole) -> &'static str {
     match part {
-        Part::Primary => "primary",
-        Part::Replica => "replica",
+        ServiceRole::Primary => "primary",
+        ServiceRole::Replica => "replica",
     }
 }
 
-fn metadata(key: &ClusterKey, uid: &str, part: Part, name: String, labels: &[(&str, &str)]) -> ObjectMeta {
+fn metadata(key: &ClusterKey, uid: &str, part: ServiceRole, name: String, labels: &[(&str, &str)]) -> ObjectMeta {
     let common = [(LABEL_CLUSTER, key.name.as_str()), (LABEL_ROLE, role(part))];
     let labels = common.iter().chain(labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     ObjectMeta {
@@ -82,7 +82,7 @@ fn metadata(key: &ClusterKey, uid: &str, part: Part, name: String, labels: &[(&s
 
 /// Builds the desired Service, which has no selector.
 #[must_use]
-pub fn service(key: &ClusterKey, uid: &str, config: &Wish) -> Service {
+pub fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
     let port = ServicePort {
         name: Some(PORT_NAME.to_owned()),
         port: i32::from(config.port),
@@ -107,7 +107,7 @@ pub fn service(key: &ClusterKey, uid: &str, config: &Wish) -> Service {
 pub fn slice(
     key: &ClusterKey,
     uid: &str,
-    config: &Wish,
+    config: &ServiceConfig,
     family: Family,
     primary: Option<&ServerAddr>,
     leaving: bool,
@@ -121,7 +121,7 @@ pub fn slice(
 pub(super) fn slice_of(
     key: &ClusterKey,
     uid: &str,
-    config: &Wish,
+    config: &ServiceConfig,
     name: String,
     family: Family,
     port: u16,
@@ -146,8 +146,8 @@ pub(super) fn slice_of(
 ///
 /// Such a replica is marked as terminating and not ready, so it gets new connections only if there is no other replica.
 /// Such a primary stays ready, because there is no other primary and ingress-nginx checks only `ready`.
-pub(super) fn endpoint(addr: &ServerAddr, part: Part, leaving: bool) -> Endpoint {
-    let ready = !leaving || part == Part::Primary;
+pub(super) fn endpoint(addr: &ServerAddr, part: ServiceRole, leaving: bool) -> Endpoint {
+    let ready = !leaving || part == ServiceRole::Primary;
     Endpoint {
         addresses: vec![addr.host().to_owned()],
         conditions: Some(EndpointConditions { ready: Some(ready), serving: Some(true), terminating: Some(leaving) }),
@@ -161,7 +161,7 @@ pub(super) fn made_by_baton(key: &ClusterKey) -> String {
 }
 
 /// Checks whether a slice has the Service name and the role of `config`.
-pub(super) fn is_of(slice: &EndpointSlice, config: &Wish) -> bool {
+pub(super) fn is_of(slice: &EndpointSlice, config: &ServiceConfig) -> bool {
     let label = |name: &str| slice.labels().get(name).map(String::as_str);
     label(LABEL_SERVICE) == Some(&config.service) && label(LABEL_ROLE) == Some(role(config.part))
 }

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use tokio::time::timeout;
 
-use super::Wish;
+use super::ServiceConfig;
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
 
 /// Longest wait for reading a route's Secret again. After that, the cached copy is used.
@@ -14,7 +14,7 @@ const REREAD_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A DNS name that points to the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DnsWish {
+pub struct DnsRoute {
     /// Name server as host:port.
     pub server: String,
     /// DNS zone to update.
@@ -29,7 +29,7 @@ pub struct DnsWish {
 
 /// An HAProxy server entry that points to the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProxyWish {
+pub struct HaProxyRoute {
     /// Name of the proxy in `spec.routing.proxies`.
     pub name: String,
     /// Address of the HAProxy Runtime API, as host:port.
@@ -40,7 +40,7 @@ pub struct ProxyWish {
 
 /// ProxySQL hostgroups that point to the cluster's servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HostgroupsWish {
+pub struct ProxySqlRoute {
     /// Name of the proxy in `spec.routing.proxies`.
     pub name: String,
     /// Address of the ProxySQL admin interface, as host:port.
@@ -55,7 +55,7 @@ pub struct HostgroupsWish {
 
 /// Consul keys that hold the primary's address, in one datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConsulWish {
+pub struct ConsulRoute {
     /// URL of the Consul HTTP API.
     pub url: String,
     /// Main key. The keys for the host name, port and IP addresses are below it.
@@ -68,20 +68,20 @@ pub struct ConsulWish {
 
 /// All routes that a cluster's spec requests, except the primary Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wishes {
+pub struct ExternalRoutes {
     /// DNS name of the primary.
-    pub dns: Option<DnsWish>,
+    pub dns: Option<DnsRoute>,
     /// HAProxy server entries for the primary.
-    pub proxies: Vec<ProxyWish>,
+    pub proxies: Vec<HaProxyRoute>,
     /// ProxySQL hostgroups.
-    pub hostgroups: Vec<HostgroupsWish>,
+    pub hostgroups: Vec<ProxySqlRoute>,
     /// Consul keys, with one entry per datacenter.
-    pub keys: Vec<ConsulWish>,
+    pub keys: Vec<ConsulRoute>,
     /// The Service that points to the replicas.
-    pub readers: Option<Wish>,
+    pub readers: Option<ServiceConfig>,
 }
 
-impl Wishes {
+impl ExternalRoutes {
     /// Returns a short description of each route that points to the primary, for messages.
     #[must_use]
     pub fn writers(&self) -> Vec<String> {
@@ -134,6 +134,13 @@ impl RouteSecret {
         self.cached.as_ref().map_or_else(|| text.to_owned(), |cached| cached.redact(text))
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    ConsulRoute as ConsulWish, DnsRoute as DnsWish, ExternalRoutes as Wishes, HaProxyRoute as ProxyWish,
+    ProxySqlRoute as HostgroupsWish,
+};
 
 #[cfg(test)]
 mod tests {

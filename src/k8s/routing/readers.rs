@@ -12,7 +12,7 @@ use k8s_openapi::api::{
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
-    RoutingError, Wish, ensure,
+    RoutingError, ServiceConfig, ensure,
     leftover::remove_one,
     objects::{Family, endpoint, is_of, made_by_baton, owned_by_uid, slice_name, slice_of},
 };
@@ -45,9 +45,9 @@ impl Readers {
     /// # Errors
     /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the servers that do have an IP address have been
     /// published.
-    pub async fn lead(
+    pub async fn route_to(
         &self,
-        config: &Wish,
+        config: &ServiceConfig,
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> Result<bool, RoutingError> {
@@ -78,7 +78,7 @@ impl Readers {
 
     fn slices(
         &self,
-        config: &Wish,
+        config: &ServiceConfig,
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> BTreeMap<String, EndpointSlice> {
@@ -99,15 +99,15 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{k8s::routing::Part, testing::api_server::ApiServer};
+    use crate::{k8s::routing::ServiceRole, testing::api_server::ApiServer};
 
     fn readers(server: &ApiServer) -> Readers {
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         Readers::new(&server.client(), key, "uid-1")
     }
 
-    fn config() -> Wish {
-        Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica }
+    fn config() -> ServiceConfig {
+        ServiceConfig { service: "shop-replicas".to_owned(), port: 3306, part: ServiceRole::Replica }
     }
 
     fn set(addrs: &[&str]) -> BTreeSet<ServerAddr> {
@@ -135,7 +135,7 @@ mod tests {
         let server = ApiServer::new();
         let readers = readers(&server);
         let to = set(&["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307", "[2001:db8::1]:3306"]);
-        assert!(readers.lead(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
+        assert!(readers.route_to(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
         let both = vec!["10.0.0.2 true false".to_owned(), "10.0.0.3 false true".to_owned()];
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-3306"), Some((both, json!(3306))));
         let other = |addr: &str, port: u16| Some((vec![format!("{addr} true false")], json!(port)));
@@ -145,9 +145,9 @@ mod tests {
         assert_eq!(service["metadata"]["labels"]["mysql.baton.dev/role"], "replica");
 
         let before = server.writes().len();
-        assert!(!readers.lead(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
+        assert!(!readers.route_to(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
         assert_eq!(server.writes().len(), before, "unchanged slices are not written again");
-        assert!(readers.lead(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap());
+        assert!(readers.route_to(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap());
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-3306"), other("10.0.0.2", 3306));
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-3307"), None);
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-ipv6-3306"), None);
@@ -157,7 +157,7 @@ mod tests {
     async fn replica_with_a_host_name_does_not_block_the_other_endpoints() {
         let server = ApiServer::new();
         let error =
-            readers(&server).lead(&config(), &set(&["10.0.0.2:3306", "db-3:3306"]), &set(&[])).await.unwrap_err();
+            readers(&server).route_to(&config(), &set(&["10.0.0.2:3306", "db-3:3306"]), &set(&[])).await.unwrap_err();
         assert_eq!(error.category(), "RoutingUnavailable");
         assert!(endpoints_of(&server, "shop-replicas-baton-3306").is_some());
     }
@@ -169,7 +169,7 @@ mod tests {
             "services",
             &json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "shop-replicas", "namespace": "default" } }),
         );
-        let error = readers(&server).lead(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap_err();
+        let error = readers(&server).route_to(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap_err();
         assert_eq!((error.category(), server.writes().len()), ("ServiceNotOurs", 0));
     }
 }

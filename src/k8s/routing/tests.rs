@@ -23,7 +23,7 @@ fn routing_of(server: &ApiServer, uid: &str) -> Routing {
         &server.client(),
         key(),
         uid,
-        Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary },
+        ServiceConfig { service: "shop-primary".to_owned(), port: 3306, part: ServiceRole::Primary },
     )
 }
 
@@ -186,7 +186,7 @@ async fn service_that_baton_does_not_own_is_not_modified() {
 async fn a_changed_port_is_applied() {
     let server = ApiServer::new();
     routing(&server).ensure().await.unwrap();
-    let config = Wish { service: "shop-primary".to_owned(), port: 3399, part: Part::Primary };
+    let config = ServiceConfig { service: "shop-primary".to_owned(), port: 3399, part: ServiceRole::Primary };
     Routing::new(&server.client(), key(), "uid-1", config).ensure().await.unwrap();
     assert_eq!(server.object("services", "default", "shop-primary").unwrap()["spec"]["ports"][0]["port"], 3399);
 }

@@ -86,7 +86,7 @@ async fn finished_switchover_for_a_deleted_pod_is_garbage_collected() {
         "lastTransitionTime": "2026-01-01T00:00:00Z" });
     object["status"] = json!({ "phase": "Succeeded", "conditions": [ended] });
     let all: [MysqlSwitchover; 1] = [serde_json::from_value(object).unwrap()];
-    assert_eq!(past::surplus(&over(&all, "shop"), 0, "2026-01-02T00:00:00Z".parse().unwrap()).len(), 1);
+    assert_eq!(past::surplus(&finished_switchovers(&all, "shop"), 0, "2026-01-02T00:00:00Z".parse().unwrap()).len(), 1);
 }
 
 #[tokio::test]
@@ -118,11 +118,14 @@ async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
         max_block_ms: 0,
         requested_by: String::new(),
     };
-    let ran = |on, outcome| Ran { outcome, ..Ran::fresh(Run { hook: "page".to_owned(), on }) };
-    switchovers.ran(&switchover, &[ran(Event::PreSwitchover, jobs::Outcome::Running)]).await.unwrap();
-    switchovers.ran(&switchover, &[ran(Event::PreSwitchover, jobs::Outcome::Succeeded)]).await.unwrap();
+    let ran = |on, outcome| HookRunState { outcome, ..HookRunState::fresh(Run { hook: "page".to_owned(), on }) };
+    switchovers.save_hook_runs(&switchover, &[ran(Event::PreSwitchover, jobs::Outcome::Running)]).await.unwrap();
+    switchovers.save_hook_runs(&switchover, &[ran(Event::PreSwitchover, jobs::Outcome::Succeeded)]).await.unwrap();
     switchovers.checked(&wanted, &Checked::refused("TargetCaughtUp", "it lags")).await.unwrap();
-    switchovers.ran(&switchover, &[ran(Event::PostUnsuccessfulFailover, jobs::Outcome::Succeeded)]).await.unwrap();
+    switchovers
+        .save_hook_runs(&switchover, &[ran(Event::PostUnsuccessfulFailover, jobs::Outcome::Succeeded)])
+        .await
+        .unwrap();
     let hooks = stored()["hooks"].as_array().unwrap().iter().map(|hook| hook["on"].clone()).collect::<Vec<_>>();
     assert_eq!(
         (&stored()["phase"], hooks),
@@ -162,7 +165,7 @@ fn refusal_triggers_hooks_once_and_only_while_it_is_recent() {
         requested(true, "Refused", json!([])),
         requested(false, "RolledBack", json!([])),
     ];
-    let untold = |time: &str, cluster| untold(&all, cluster, time.parse().unwrap());
+    let untold = |time: &str, cluster| refusals_awaiting_hooks(&all, cluster, time.parse().unwrap());
     let found = untold("2026-12-20T10:09:00Z", "shop");
     assert_eq!(found.iter().map(|refused| refused.message.as_str()).collect::<Vec<_>>(), ["it lags"]);
     assert!(untold("2026-12-20T10:11:00Z", "shop").is_empty() && untold("2026-12-20T10:09:00Z", "crm").is_empty());

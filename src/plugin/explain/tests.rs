@@ -3,10 +3,12 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::core::readiness::Readiness;
-use crate::plugin::tests::{
-    after_failover, cluster, degraded, failing_over, healthy, now, paused, record, refused, session, set, succeeded,
-    switched_over, with,
+use crate::{
+    core::readiness::Readiness,
+    plugin::tests::{
+        after_failover, cluster, degraded, failing_over, healthy, now, paused, record, refused, session, set,
+        succeeded, switched_over, with,
+    },
 };
 
 fn explained(value: Value, records: &[Value]) -> String {

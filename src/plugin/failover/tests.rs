@@ -10,8 +10,8 @@ use crate::plugin::tests::{failing_over, healthy, refused, session, succeeded, w
 
 const NAME: &str = "shop-forced-00003";
 
-fn args() -> Ask {
-    Ask {
+fn args() -> FailoverArgs {
+    FailoverArgs {
         cluster: "shop".to_owned(),
         reason: "failing disk".to_owned(),
         candidate: None,
@@ -23,7 +23,7 @@ fn args() -> Ask {
     }
 }
 
-async fn followed(status: &Value) -> (Ended, String) {
+async fn followed(status: &Value) -> (CommandOutcome, String) {
     let server = with(&failing_over());
     let (mut session, screen) = session(&server);
     let operate = async {
@@ -46,10 +46,10 @@ async fn followed(status: &Value) -> (Ended, String) {
 #[tokio::test(start_paused = true)]
 async fn progress_is_printed_until_the_failover_finishes() {
     let (ended, text) = followed(&succeeded()["status"]).await;
-    assert_eq!(ended, Ended::Done);
+    assert_eq!(ended, CommandOutcome::Done);
     insta::assert_snapshot!("succeeded", text);
     let (ended, text) = followed(&refused()["status"]).await;
-    assert_eq!(ended, Ended::Refused);
+    assert_eq!(ended, CommandOutcome::Refused);
     insta::assert_snapshot!("refused", text);
 }
 
@@ -57,7 +57,7 @@ async fn progress_is_printed_until_the_failover_finishes() {
 async fn failover_is_created_only_after_confirmation() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
-    let args = Ask { yes: false, ..args() };
+    let args = FailoverArgs { yes: false, ..args() };
     let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!((error.code(), error.to_string().contains("--yes")), (2, true), "{error}");
     session.terminal.confirm = |question| {
@@ -69,14 +69,14 @@ async fn failover_is_created_only_after_confirmation() {
         );
         Some(false)
     };
-    assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Refused);
+    assert_eq!(run(&mut session, &args).await.unwrap(), CommandOutcome::Refused);
     assert_eq!(server.writes().len(), 0);
     session.terminal.confirm = |question| {
         assert!(question.contains("confirmed writes that exist only on db-3:3306 will be lost"), "{question}");
         Some(true)
     };
-    let args = Ask { gone: vec!["db-3".to_owned()], wait: Wait { wait: false, timeout: None }, ..args };
-    assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Done);
+    let args = FailoverArgs { gone: vec!["db-3".to_owned()], wait: Wait { wait: false, timeout: None }, ..args };
+    assert_eq!(run(&mut session, &args).await.unwrap(), CommandOutcome::Done);
     let created = server.object("mysqlfailovers", "prod", NAME).unwrap();
     let cause = json!({ "analysis": "Forced", "reason": "failing disk (ada)" });
     assert_eq!((&created["spec"]["cause"], &created["spec"]["skipHooks"]), (&cause, &json!(true)));

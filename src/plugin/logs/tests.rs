@@ -40,9 +40,9 @@ pub(in crate::plugin) fn server_with_logs() -> ApiServer {
     server
 }
 
-fn args(target: &str) -> Ask {
+fn args(target: &str) -> LogsArgs {
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
-    Ask { target: target.to_owned(), operator, since: SignedDuration::from_hours(1), follow: false }
+    LogsArgs { target: target.to_owned(), operator, since: SignedDuration::from_hours(1), follow: false }
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn pod_logs_are_merged_by_timestamp() {
     let server = server_with_logs();
     for target in ["shop", "shop-7"] {
         let (mut session, screen) = session(&server);
-        assert_eq!(run(&mut session, &args(target)).await.unwrap(), Ended::Done);
+        assert_eq!(run(&mut session, &args(target)).await.unwrap(), CommandOutcome::Done);
         insta::assert_snapshot!("merged", screen.text());
     }
 }
@@ -87,7 +87,7 @@ async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
         fail(403);
         sleep(Duration::from_secs(5)).await;
     };
-    let args = Ask { follow: true, ..args("shop") };
+    let args = LogsArgs { follow: true, ..args("shop") };
     let ended = tokio::select! {
         ended = run(&mut session, &args) => ended,
         () = story => panic!("--follow continued after a 403 response"),
@@ -107,7 +107,7 @@ async fn follow_prints_each_line_once() {
         server.set_log("baton", "baton-b", &(old + &line("2026-12-20T10:00:09Z", "prod/shop", "five")));
         sleep(Duration::from_secs(2)).await;
     };
-    let args = Ask { follow: true, ..args("shop") };
+    let args = LogsArgs { follow: true, ..args("shop") };
     tokio::select! {
         ended = run(&mut session, &args) => panic!("{ended:?}"),
         () = more => {}

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     api::common::Duration,
-    core::prognosis::Told,
+    core::prognosis::OperatorResponse,
     engine::foresee,
     plugin::{
         Session, Wait, ack, doctor, explain, failover, history,
@@ -71,8 +71,9 @@ fn api_server() -> ApiServer {
     cluster["status"]["analyses"] = degraded()["status"]["analyses"].take();
     cluster["status"]["quarantined"] = quarantined()["status"]["quarantined"].take();
     record["spec"]["cause"]["reason"] = json!("");
-    let what = foresee::kill(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
-    let mut prognosis = json!(Told { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
+    let what = foresee::predict_failure(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
+    let mut prognosis =
+        json!(OperatorResponse { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
     [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(inject);
     server.put("mysqlclusters", &cluster);
     server.put("mysqlfailovers", &record);
@@ -95,37 +96,46 @@ async fn run(command: &str, session: &mut Session, output: Output, folder: &Fold
     let ended = match command {
         "status" | "status shop" | "status -A" => {
             let cluster = (command == "status shop").then_some(cluster);
-            status::run(session, &status::Ask { cluster, everywhere: command == "status -A", output }).await
+            status::run(session, &status::StatusArgs { cluster, everywhere: command == "status -A", output }).await
         }
-        "topology" => topology::run(session, &topology::Ask { cluster, operator, output }).await,
+        "topology" => topology::run(session, &topology::TopologyArgs { cluster, operator, output }).await,
         "explain" => explain::run(session, "shop", output).await,
         "doctor" => doctor::run(session, None, output).await,
-        "simulate" => simulate::kill(session, &simulate::Ask { cluster, server, operator, output }).await,
+        "simulate" => simulate::kill(session, &simulate::SimulateArgs { cluster, server, operator, output }).await,
         "history" => history::run(session, "shop", output).await,
         "history shop-7" => history::run(session, "shop-7", output).await,
-        "logs" => logs::run(session, &logs::Ask { target: cluster, operator, since, follow: false }).await,
+        "logs" => logs::run(session, &logs::LogsArgs { target: cluster, operator, since, follow: false }).await,
         "report" => {
             let to = Some(folder.path().join("report"));
-            report::run(session, &report::Ask { cluster, operator, since, anonymise: false, to }).await
+            report::run(session, &report::ReportArgs { cluster, operator, since, anonymise: false, to }).await
         }
-        "ack" => ack::run(session, &ack::Ask { target: cluster, comment: Some(reason), wait, output }).await,
+        "ack" => ack::run(session, &ack::AckArgs { target: cluster, comment: Some(reason), wait, output }).await,
         "pause" | "resume" => {
-            let args = pause::Ask { cluster, paused: command == "pause", reason: Some(reason), wait, output };
+            let args = pause::PauseArgs { cluster, paused: command == "pause", reason: Some(reason), wait, output };
             pause::run(session, &args).await
         }
         "maintenance" => {
             let rest = Some((Duration::from_ms(60_000), reason));
-            maintenance::run(session, &maintenance::Ask { cluster, server, rest, wait, output }).await
+            maintenance::run(session, &maintenance::MaintenanceArgs { cluster, server, rest, wait, output }).await
         }
         "switchover" => {
             let (to, max_write_block, not_before, reason) = (None, None, None, Some(reason));
-            let args =
-                switchover::Ask { cluster, to, dry_run: false, reason, max_write_block, not_before, wait, output };
+            let args = switchover::SwitchoverArgs {
+                cluster,
+                to,
+                dry_run: false,
+                reason,
+                max_write_block,
+                not_before,
+                wait,
+                output,
+            };
             switchover::run(session, &args).await
         }
         _ => {
             let (candidate, gone) = (None, Vec::new());
-            let args = failover::Ask { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
+            let args =
+                failover::FailoverArgs { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
             failover::run(session, &args).await
         }
     };

@@ -14,10 +14,10 @@ use crate::{
     },
 };
 
-fn args(to: &Path, anonymise: bool) -> Ask {
+fn args(to: &Path, anonymise: bool) -> ReportArgs {
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
     let since = SignedDuration::from_hours(1);
-    Ask { cluster: "shop".to_owned(), operator, since, anonymise, to: Some(to.to_owned()) }
+    ReportArgs { cluster: "shop".to_owned(), operator, since, anonymise, to: Some(to.to_owned()) }
 }
 
 fn server() -> ApiServer {

@@ -5,18 +5,18 @@ use serde_json::json;
 use super::*;
 use crate::{
     core::{
-        hook::{Event, Wanted},
+        hook::{Event, HookSpec},
         id::Epoch,
         policy::{Mode, Policy},
     },
-    engine::{facts::History, foresee, picture::Picture},
+    engine::{facts::History, foresee, picture::ClusterState},
     plugin::tests::{healthy, session, with},
     testing::snapshot::{Cluster, addr, policy},
 };
 
 /// Builds the state of a cluster with the primary `p` and its replicas `r1` to `r3`. `r2` is an intermediate primary
 /// with the replica `r4`, and `r3` cannot be promoted because its binary log is off.
-pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
+pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> ClusterState {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.add("r4");
     cluster.follow("r4", "r2");
@@ -25,7 +25,7 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
     cluster.look();
     let snapshot = cluster.look();
     let mut policy = policy();
-    let hook = |name: &str, on: &[Event], aborts| Wanted {
+    let hook = |name: &str, on: &[Event], aborts| HookSpec {
         name: name.to_owned(),
         on: on.to_vec(),
         aborts,
@@ -38,15 +38,16 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
     ];
     change(&mut policy);
     let history = History::default();
-    let view = Some(foresee::decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
-    Picture::new(snapshot, policy, history, view)
+    let view = Some(foresee::decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
+    ClusterState::new(snapshot, policy, history, view)
 }
 
 #[test]
 fn prediction_is_printed_for_each_server_role() {
     let usual = picture(|_| {});
-    let predicted =
-        |picture: &Picture, server: &str| render(&foresee::kill(picture, &addr(server)).unwrap(), &PodNames::default());
+    let predicted = |picture: &ClusterState, server: &str| {
+        render(&foresee::predict_failure(picture, &addr(server)).unwrap(), &PodNames::default())
+    };
     insta::assert_snapshot!("primary", predicted(&usual, "p"));
     insta::assert_snapshot!("intermediate", predicted(&usual, "r2"));
     insta::assert_snapshot!("replica", predicted(&usual, "r1"));
@@ -57,7 +58,8 @@ fn prediction_is_printed_for_each_server_role() {
 
 #[test]
 fn blocked_failover_chooses_no_candidate() {
-    let text = |picture: Picture| render(&foresee::kill(&picture, &addr("p")).unwrap(), &PodNames::default());
+    let text =
+        |picture: ClusterState| render(&foresee::predict_failure(&picture, &addr("p")).unwrap(), &PodNames::default());
     assert!(text(picture(|_| {})).contains("r1:3306 would be chosen: "));
     let paused = text(picture(|policy| policy.paused = true));
     assert!(paused.contains("r1:3306 would be chosen once the block is lifted: "), "{paused}");
@@ -69,15 +71,19 @@ async fn json_output_is_the_prediction_from_the_operator() {
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [{ "name": "main" }] },
         "metadata": { "name": "baton-a", "namespace": "baton", "labels": { "app": "baton" } } });
     server.put("pods", &pod);
-    let prognosis = foresee::kill(&picture(|_| {}), &addr("p")).unwrap();
+    let prognosis = foresee::predict_failure(&picture(|_| {}), &addr("p")).unwrap();
     server.set_proxied(move |pod, path| {
         assert_eq!((pod, path), ("baton-a:8080", "clusters/prod/shop/kill/u/db-1:3306"));
-        let predicted =
-            Told { operator: "baton-a".to_owned(), version: "0.1.0".to_owned(), leads: true, what: prognosis.clone() };
+        let predicted = OperatorResponse {
+            operator: "baton-a".to_owned(),
+            version: "0.1.0".to_owned(),
+            leads: true,
+            what: prognosis.clone(),
+        };
         (200, json!(predicted).to_string())
     });
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
-    let args = Ask { cluster: "shop".to_owned(), server: "db-1".to_owned(), operator, output: Output::Json };
+    let args = SimulateArgs { cluster: "shop".to_owned(), server: "db-1".to_owned(), operator, output: Output::Json };
     let (mut session, screen) = session(&server);
     kill(&mut session, &args).await.unwrap();
     insta::assert_snapshot!("json", screen.text());

@@ -17,8 +17,8 @@ use crate::{
 
 const NO_WAIT: Wait = Wait { wait: false, timeout: None };
 
-fn pause(paused: bool, wait: Wait) -> pause::Ask {
-    pause::Ask { cluster: "shop".to_owned(), paused, reason: Some("move".to_owned()), wait, output: Output::Text }
+fn pause(paused: bool, wait: Wait) -> pause::PauseArgs {
+    pause::PauseArgs { cluster: "shop".to_owned(), paused, reason: Some("move".to_owned()), wait, output: Output::Text }
 }
 
 /// Returns a `MysqlRegistration` with this spec for the cluster `shop`.
@@ -78,9 +78,9 @@ async fn wait_returns_once_the_operator_observes_the_generation() {
     let (ended, ()) = tokio::join!(pause::run(&mut session, &args), operate);
     assert_eq!(
         (ended.unwrap(), screen.text().ends_with("the operator has observed the change to shop\n")),
-        (Ended::Done, true)
+        (CommandOutcome::Done, true)
     );
-    assert_eq!(pause::run(&mut session, &pause(false, wait)).await.unwrap(), Ended::TimedOut);
+    assert_eq!(pause::run(&mut session, &pause(false, wait)).await.unwrap(), CommandOutcome::TimedOut);
 }
 
 #[tokio::test]
@@ -99,7 +99,7 @@ async fn maintenance_preserves_a_concurrent_update() {
         None::<Broken>
     });
     let rest = Some(("2h".parse().unwrap(), "new disk".to_owned()));
-    let args = |server: &str, rest| maintenance::Ask {
+    let args = |server: &str, rest| maintenance::MaintenanceArgs {
         cluster: "shop".to_owned(),
         server: server.to_owned(),
         rest,
@@ -124,7 +124,7 @@ async fn ending_maintenance_also_ends_registered_downtimes() {
     server.put("mysqlregistrations", &registered(&rests));
     let (mut session, screen) = session(&server);
     let (cluster, host, output) = ("shop".to_owned(), "db-2".to_owned(), Output::Text);
-    let args = maintenance::Ask { cluster, server: host, rest: None, wait: NO_WAIT, output };
+    let args = maintenance::MaintenanceArgs { cluster, server: host, rest: None, wait: NO_WAIT, output };
     maintenance::run(&mut session, &args).await.unwrap();
     assert_eq!(screen.text(), "maintenance of db-2 has ended\n");
     let left = server.object("mysqlregistrations", "prod", "shop").unwrap();
@@ -144,7 +144,7 @@ async fn ack_of_a_cluster_annotates_its_unacknowledged_failovers() {
     known["status"]["acknowledged"] = json!(true);
     [succeeded(), switched_over(), known].iter().for_each(|record| drop(server.put("mysqlfailovers", record)));
     let comment = Some("new disk".to_owned());
-    let args = ack::Ask { target: "shop".to_owned(), comment, wait: NO_WAIT, output: Output::Text };
+    let args = ack::AckArgs { target: "shop".to_owned(), comment, wait: NO_WAIT, output: Output::Text };
     ack::run(&mut session, &args).await.unwrap();
     let annotations = server.object("mysqlfailovers", "prod", "shop-7").unwrap()["metadata"]["annotations"].clone();
     assert_eq!(

@@ -35,7 +35,7 @@ fn list_has_one_row_per_cluster() {
     };
     let all = [named(healthy(), "shop"), named(degraded(), "crm"), named(after_failover(), "billing")];
     let pods = vec![PodNames::default(); all.len()];
-    let args = |everywhere, output| Ask { cluster: None, everywhere, output };
+    let args = |everywhere, output| StatusArgs { cluster: None, everywhere, output };
     insta::assert_snapshot!("list", list(&all, &pods, &args(false, Output::Text), now()));
     insta::assert_snapshot!("list_everywhere_wide", list(&all, &pods, &args(true, Output::Wide), now()));
 }
@@ -45,8 +45,8 @@ async fn machine_readable_formats_print_the_resource() {
     let server = with(&healthy());
     let printed = async |cluster: Option<&str>, output| {
         let (mut session, screen) = session(&server);
-        let args = Ask { cluster: cluster.map(str::to_owned), everywhere: false, output };
-        assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Done);
+        let args = StatusArgs { cluster: cluster.map(str::to_owned), everywhere: false, output };
+        assert_eq!(run(&mut session, &args).await.unwrap(), CommandOutcome::Done);
         screen.text()
     };
     for cluster in [Some("shop"), None] {
@@ -55,7 +55,7 @@ async fn machine_readable_formats_print_the_resource() {
     let yaml = printed(Some("shop"), Output::Yaml).await;
     assert!(yaml.starts_with("apiVersion: mysql.baton.dev/v1alpha1\nkind: MysqlCluster\n"), "{yaml}");
     let (mut session, screen) = session(&server);
-    let args = Ask { cluster: None, everywhere: true, output: Output::Json };
+    let args = StatusArgs { cluster: None, everywhere: true, output: Output::Json };
     run(&mut session, &args).await.unwrap();
     let list: Value = serde_json::from_str(&screen.text()).unwrap();
     assert_eq!((&list["kind"], &list["items"][0]["status"]["epoch"]), (&json!("List"), &json!(6)));
@@ -65,10 +65,10 @@ async fn machine_readable_formats_print_the_resource() {
 async fn missing_cluster_and_empty_namespace_are_reported() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
-    let args = Ask { cluster: Some("shpo".to_owned()), ..Ask::default() };
+    let args = StatusArgs { cluster: Some("shpo".to_owned()), ..StatusArgs::default() };
     let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!(error.to_string(), "MysqlCluster shpo not found in namespace prod");
     session.access.namespace = "other".to_owned();
-    assert_eq!(run(&mut session, &Ask::default()).await.unwrap(), Ended::Done);
+    assert_eq!(run(&mut session, &StatusArgs::default()).await.unwrap(), CommandOutcome::Done);
     assert_eq!(screen.text(), "no MysqlCluster found in namespace other; use -A for all namespaces\n");
 }

@@ -9,14 +9,14 @@ use tokio::time::sleep;
 use super::*;
 use crate::{
     plugin::tests::{healthy, session, switched_over, with},
-    testing::api_server::{ApiServer, Fault as Broken, Verb},
+    testing::api_server::{ApiServer, Fault, Verb},
 };
 
 /// Name that the fake API server generates for the `MysqlSwitchover`.
 const NAME: &str = "shop-switchover-00003";
 
-fn args() -> Ask {
-    Ask {
+fn args() -> SwitchoverArgs {
+    SwitchoverArgs {
         cluster: "shop".to_owned(),
         to: Some("db-2".to_owned()),
         dry_run: false,
@@ -46,7 +46,11 @@ async fn operate(server: &ApiServer, statuses: &[Value]) {
     }
 }
 
-async fn followed(server: &ApiServer, args: &Ask, statuses: &[Value]) -> (Result<Ended, Fault>, String) {
+async fn followed(
+    server: &ApiServer,
+    args: &SwitchoverArgs,
+    statuses: &[Value],
+) -> (Result<CommandOutcome, PluginError>, String) {
     let (mut session, screen) = session(server);
     let (ended, ()) = tokio::join!(run(&mut session, args), operate(server, statuses));
     (ended, screen.text())
@@ -67,7 +71,7 @@ async fn progress_is_printed_until_the_switchover_finishes() {
     };
     let (args, statuses) = (args(), [status("Prepared"), running, over]);
     let ((ended, text), ()) = tokio::join!(followed(&server, &args, &statuses), record);
-    assert_eq!(ended.unwrap(), Ended::Done);
+    assert_eq!(ended.unwrap(), CommandOutcome::Done);
     insta::assert_snapshot!("succeeded", text);
     let created = server.object("mysqlswitchovers", "prod", NAME).unwrap();
     assert_eq!(
@@ -79,7 +83,11 @@ async fn progress_is_printed_until_the_switchover_finishes() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_rolled_back_and_failed_are_reported_differently() {
-    for (phase, wanted) in [("Refused", Ended::Refused), ("RolledBack", Ended::Failed), ("Failed", Ended::Failed)] {
+    for (phase, wanted) in [
+        ("Refused", CommandOutcome::Refused),
+        ("RolledBack", CommandOutcome::Failed),
+        ("Failed", CommandOutcome::Failed),
+    ] {
         let message = "db-2:3306 is more than 3 s behind";
         let status = json!({ "phase": phase, "from": "db-1:3306", "to": "db-2:3306", "checks": checks(false), "message": message });
         let (ended, text) = followed(&with(&healthy()), &args(), &[status]).await;
@@ -90,11 +98,11 @@ async fn refused_rolled_back_and_failed_are_reported_differently() {
 
 #[tokio::test(start_paused = true)]
 async fn dry_run_prints_the_expected_write_block() {
-    let args = Ask { dry_run: true, ..args() };
+    let args = SwitchoverArgs { dry_run: true, ..args() };
     let status = json!({ "phase": "Succeeded", "from": "db-1:3306", "to": "db-2:3306", "checks": checks(true),
         "expectedWriteBlockMs": 120 });
     let (ended, text) = followed(&with(&healthy()), &args, &[status]).await;
-    assert_eq!(ended.unwrap(), Ended::Done);
+    assert_eq!(ended.unwrap(), CommandOutcome::Done);
     let last = "dry run passed: Baton can switch over from db-1:3306 to db-2:3306 now; recent switchovers blocked \
         writes for at most 120 ms\n";
     assert!(text.ends_with(last), "{text}");
@@ -102,9 +110,9 @@ async fn dry_run_prints_the_expected_write_block() {
 
 #[tokio::test(start_paused = true)]
 async fn timeout_stops_waiting_without_canceling_the_switchover() {
-    let args = Ask { wait: Wait { wait: true, timeout: Some(Duration::from_secs(5)) }, ..args() };
+    let args = SwitchoverArgs { wait: Wait { wait: true, timeout: Some(Duration::from_secs(5)) }, ..args() };
     let (ended, text) = followed(&with(&healthy()), &args, &[]).await;
-    assert_eq!(ended.unwrap(), Ended::TimedOut);
+    assert_eq!(ended.unwrap(), CommandOutcome::TimedOut);
     insta::assert_snapshot!("timed_out", text);
 }
 
@@ -113,7 +121,7 @@ async fn ctrl_c_stops_waiting_without_canceling_the_switchover() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     session.terminal.interrupted = || sleep(Duration::from_secs(2)).boxed();
-    assert_eq!(run(&mut session, &args()).await.unwrap(), Ended::Interrupted);
+    assert_eq!(run(&mut session, &args()).await.unwrap(), CommandOutcome::Interrupted);
     let text = screen.text();
     assert!(
         text.contains(
@@ -129,7 +137,7 @@ async fn ctrl_c_stops_waiting_without_canceling_the_switchover() {
 async fn transient_api_errors_are_reported_once_and_retried() {
     let server = with(&healthy());
     let reads = |call: &crate::testing::api_server::Call| call.resource == "mysqlswitchovers" && call.verb == Verb::Get;
-    server.set_faults(move |call| reads(call).then_some(Broken::Refuse(503)));
+    server.set_faults(move |call| reads(call).then_some(Fault::Refuse(503)));
     let recover = async {
         sleep(Duration::from_secs(3)).await;
         server.clear_faults();
@@ -138,7 +146,12 @@ async fn transient_api_errors_are_reported_once_and_retried() {
     let (mut session, screen) = session(&server);
     let args = args();
     let (ended, ()) = tokio::join!(run(&mut session, &args), recover);
-    assert_eq!((ended.unwrap(), screen.text().matches("retrying").count()), (Ended::Done, 1), "{}", screen.text());
+    assert_eq!(
+        (ended.unwrap(), screen.text().matches("retrying").count()),
+        (CommandOutcome::Done, 1),
+        "{}",
+        screen.text()
+    );
 }
 
 #[test]
@@ -162,7 +175,7 @@ fn warns_if_no_operator_picks_up_the_switchover() {
 async fn unknown_target_server_is_a_usage_error() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
-    let args = Ask { to: Some("db-9".to_owned()), ..args() };
+    let args = SwitchoverArgs { to: Some("db-9".to_owned()), ..args() };
     let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!(error.to_string(), "db-9 is not a server of shop; use one of db-1:3306, db-2:3306, db-3:3306");
     assert_eq!((error.code(), server.writes().len()), (2, 0));
@@ -174,9 +187,9 @@ async fn json_output_contains_only_the_object() {
     let (mut session, _) = session(&server);
     let out = crate::plugin::tests::Screen::default();
     session.terminal.out = Box::new(out.clone());
-    let args = Ask { output: Output::Json, ..args() };
+    let args = SwitchoverArgs { output: Output::Json, ..args() };
     let refused = [json!({ "phase": "Refused" })];
     let (ended, ()) = tokio::join!(run(&mut session, &args), operate(&server, &refused));
     let object: Value = serde_json::from_str(&out.text()).unwrap();
-    assert_eq!((ended.unwrap(), &object["status"]["phase"]), (Ended::Refused, &json!("Refused")));
+    assert_eq!((ended.unwrap(), &object["status"]["phase"]), (CommandOutcome::Refused, &json!("Refused")));
 }

@@ -64,7 +64,7 @@ fn rings_unknown_sources_and_detached_servers_are_drawn() {
 async fn printed(server: &ApiServer) -> String {
     let (mut session, screen) = session(server);
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
-    let printed = Ask { cluster: "shop".to_owned(), operator, output: Output::Text };
+    let printed = TopologyArgs { cluster: "shop".to_owned(), operator, output: Output::Text };
     run(&mut session, &printed).await.unwrap();
     screen.text()
 }

@@ -86,11 +86,11 @@ async fn change(
     (StatusCode::OK, Json(json!({ "Results": [], "Errors": null })))
 }
 
-async fn start() -> (Place, Shared) {
+async fn start() -> (ConsulKeys, Shared) {
     let store = Shared::default();
     let routes = Router::new().route("/v1/kv/{*key}", get(read)).route("/v1/txn", put(change));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let place = Place {
+    let place = ConsulKeys {
         url: format!("http://{}", listener.local_addr().unwrap()),
         datacenter: Some("east".to_owned()),
         key: "mysql/master/shop".to_owned(),
@@ -111,7 +111,7 @@ async fn keys_use_the_orchestrator_layout() {
     let (place, store) = start().await;
     // The key as orchestrator wrote it, without an epoch.
     lock(&store).set("mysql/master/shop", &BASE64.encode(b"127.0.0.9:3306"), 0);
-    assert!(place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap());
+    assert!(place.point_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap());
     let wanted = [
         "mysql/master/shop=127.0.0.1:3307 4",
         "mysql/master/shop/hostname=127.0.0.1 4",
@@ -121,10 +121,10 @@ async fn keys_use_the_orchestrator_layout() {
     ];
     assert_eq!(lock(&store).texts(), wanted);
     assert_eq!(lock(&store).queries, [Some("&dc=east".to_owned())]);
-    assert!(!place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "correct keys are not written again");
+    assert!(!place.point_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "correct keys are not written again");
     lock(&store).set("mysql/master/shop/port", &BASE64.encode(b"1"), 4);
     assert!(
-        place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(),
+        place.point_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(),
         "a key that was changed manually is restored"
     );
     assert_eq!(lock(&store).texts(), wanted);
@@ -133,18 +133,18 @@ async fn keys_use_the_orchestrator_layout() {
 #[tokio::test]
 async fn late_update_does_not_overwrite_a_higher_epoch() {
     let (place, store) = start().await;
-    assert!(place.lead_to(&addr("127.0.0.1:3306"), 4, LIMIT).await.unwrap());
+    assert!(place.point_to(&addr("127.0.0.1:3306"), 4, LIMIT).await.unwrap());
     lock(&store).concurrent_write = Some(("mysql/master/shop".to_owned(), 5));
-    let error = place.lead_to(&addr("127.0.0.2:3306"), 4, LIMIT).await.unwrap_err();
+    let error = place.point_to(&addr("127.0.0.2:3306"), 4, LIMIT).await.unwrap_err();
     assert!(matches!(error, ConsulError::Superseded(_, 5)), "{error}");
-    assert!(place.lead_to(&addr("127.0.0.3:3306"), 5, LIMIT).await.unwrap());
+    assert!(place.point_to(&addr("127.0.0.3:3306"), 5, LIMIT).await.unwrap());
 }
 
 #[tokio::test]
 async fn permission_error_does_not_contain_the_token() {
     let (place, _store) = start().await;
-    let place = Place { token: Some("wrong-token".into()), ..place };
-    let error = place.lead_to(&addr("127.0.0.1:3306"), 1, LIMIT).await.unwrap_err().to_string();
+    let place = ConsulKeys { token: Some("wrong-token".into()), ..place };
+    let error = place.point_to(&addr("127.0.0.1:3306"), 1, LIMIT).await.unwrap_err().to_string();
     assert!(error.contains("409") && error.contains("Permission denied") && !error.contains("wrong-token"), "{error}");
 }
 
@@ -152,8 +152,8 @@ async fn permission_error_does_not_contain_the_token() {
 async fn current_server_is_found_from_the_key_and_from_its_parts() {
     let (place, _store) = start().await;
     assert_eq!(place.current(LIMIT).await.unwrap(), None);
-    place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap();
-    let part = Place { key: "mysql/master/shop/port".to_owned(), ..place.clone() };
+    place.point_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap();
+    let part = ConsulKeys { key: "mysql/master/shop/port".to_owned(), ..place.clone() };
     for place in [place, part] {
         assert_eq!(place.current(LIMIT).await.unwrap(), Some(addr("127.0.0.1:3307")), "{}", place.key);
     }

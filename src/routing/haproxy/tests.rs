@@ -14,9 +14,10 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 /// Starts a Runtime API that applies `set server` after `stale_reads` reads of the state. Also returns the address that
 /// was in effect at each `shutdown sessions`.
-async fn mock(version: &'static str, mut stale_reads: u32) -> (Place, Arc<Mutex<Vec<String>>>) {
+async fn mock(version: &'static str, mut stale_reads: u32) -> (BackendServer, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let place = Place { address: listener.local_addr().unwrap().to_string(), server: "shop/primary".to_owned() };
+    let place =
+        BackendServer { address: listener.local_addr().unwrap().to_string(), server: "shop/primary".to_owned() };
     let shutdowns = Arc::new(Mutex::new(Vec::new()));
     let recorded = Arc::clone(&shutdowns);
     tokio::spawn(async move {
@@ -49,31 +50,31 @@ fn new_primary() -> ServerAddr {
 #[tokio::test]
 async fn a_deferred_change_is_awaited_and_then_sessions_are_closed() {
     let (place, shutdowns) = mock("2.9.0", 3).await;
-    assert!(place.lead_to(&new_primary(), LIMIT).await.unwrap());
+    assert!(place.point_to(&new_primary(), LIMIT).await.unwrap());
     assert_eq!(*shutdowns.lock().unwrap(), ["127.0.0.1", "127.0.0.2"]);
 }
 
 #[tokio::test]
 async fn sessions_are_closed_once_if_haproxy_applies_the_change_immediately() {
     let (place, shutdowns) = mock("2.8.16-1", 0).await;
-    assert!(place.lead_to(&new_primary(), LIMIT).await.unwrap());
+    assert!(place.point_to(&new_primary(), LIMIT).await.unwrap());
     assert_eq!(*shutdowns.lock().unwrap(), ["127.0.0.2"]);
 }
 
 #[tokio::test]
 async fn a_change_that_is_never_applied_is_reported() {
     let (place, _) = mock("3.2.0", u32::MAX).await;
-    let error = place.lead_to(&new_primary(), Duration::from_secs(4)).await.unwrap_err();
+    let error = place.point_to(&new_primary(), Duration::from_secs(4)).await.unwrap_err();
     assert!(matches!(error, HaProxyError::Refused(..)), "{error}");
 }
 
 #[tokio::test]
 async fn haproxy_3_reports_no_false_failure_in_400_changes() {
     let proxy = Proxy::start_version("haproxy-3", &[], "127.0.0.1:1", "/").await.unwrap();
-    let place = Place { address: proxy.admin.clone(), server: SERVER.to_owned() };
+    let place = BackendServer { address: proxy.admin.clone(), server: SERVER.to_owned() };
     assert!(place.defers_changes().await.unwrap());
     for round in 0..400 {
         let to = format!("127.0.0.{}:1", 2 + round % 2).parse().unwrap();
-        assert!(place.lead_to(&to, LIMIT).await.unwrap(), "round {round}");
+        assert!(place.point_to(&to, LIMIT).await.unwrap(), "round {round}");
     }
 }

@@ -155,8 +155,8 @@ fn addr(text: &str) -> ServerAddr {
     text.parse().unwrap()
 }
 
-fn place(admin: &Admin) -> Place {
-    Place { address: admin.address.clone(), user: "admin".to_owned(), password: "secret".into() }
+fn place(admin: &Admin) -> AdminInterface {
+    AdminInterface { address: admin.address.clone(), user: "admin".to_owned(), password: "secret".into() }
 }
 
 fn groups(primary: &str, readers: &[&str]) -> [Group; 2] {
@@ -172,11 +172,14 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
                 (20, 'db-3', 3306, 'OFFLINE_SOFT', 1, 500, 1), (30, 'other', 3306, 'ONLINE', 1, 1, 0)";
     let admin = Admin::start(rows).await;
     let initial = groups("db-1:3306", &["db-2:3306", "db-3:3306"]);
-    assert!(place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "a server that was set to OFFLINE_SOFT is restored");
-    assert!(!place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "correct hostgroups are not written again");
+    assert!(
+        place(&admin).point_to(&initial, LIMIT).await.unwrap(),
+        "a server that was set to OFFLINE_SOFT is restored"
+    );
+    assert!(!place(&admin).point_to(&initial, LIMIT).await.unwrap(), "correct hostgroups are not written again");
 
     let moved = groups("db-2:3306", &["db-3:3306", "db-4:3307"]);
-    assert!(place(&admin).lead_to(&moved, LIMIT).await.unwrap());
+    assert!(place(&admin).point_to(&moved, LIMIT).await.unwrap());
     let wanted = ["10 db-2 3306 ONLINE 1", "20 db-3 3306 ONLINE 1", "20 db-4 3307 ONLINE 1", "30 other 3306 ONLINE 0"];
     assert_eq!(admin.runtime(), wanted);
     assert_eq!(
@@ -186,7 +189,7 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
     );
 
     let no_readers = [Group { id: 20, members: Members::Readers(BTreeSet::new()) }];
-    assert!(place(&admin).lead_to(&no_readers, LIMIT).await.unwrap());
+    assert!(place(&admin).point_to(&no_readers, LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "30 other 3306 ONLINE 0"]);
 }
 
@@ -194,7 +197,7 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
 async fn empty_hostgroup_is_filled_and_a_second_primary_is_removed() {
     let admin = Admin::start("(10, 'db-1', 3306, 'ONLINE', 1, 500, 1), (10, 'db-2', 3306, 'ONLINE', 1, 500, 1)").await;
     let primary = |id| Group { id, members: Members::Primary(addr("db-2:3306")) };
-    assert!(place(&admin).lead_to(&[primary(10), primary(11)], LIMIT).await.unwrap());
+    assert!(place(&admin).point_to(&[primary(10), primary(11)], LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "11 db-2 3306 ONLINE 1"]);
 }
 
@@ -205,14 +208,14 @@ async fn ignored_failed_and_timed_out_updates_are_reported() {
                       UPDATE runtime_mysql_servers SET hostname = 'db-1'; END";
     admin.tables.lock().unwrap().execute_batch(moves_back).unwrap();
     let group = [Group { id: 10, members: Members::Primary(addr("db-2:3306")) }];
-    let error = place(&admin).lead_to(&group, LIMIT).await.unwrap_err();
+    let error = place(&admin).point_to(&group, LIMIT).await.unwrap_err();
     assert!(matches!(error, ProxySqlError::Ignored(_, 10)), "{error}");
     admin.tables.lock().unwrap().execute_batch("DROP TABLE mysql_servers").unwrap();
-    let error = place(&admin).lead_to(&group, LIMIT).await.unwrap_err();
+    let error = place(&admin).point_to(&group, LIMIT).await.unwrap_err();
     assert!(error.to_string().contains("no such table"), "{error}");
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let silent = Place { address: silent.local_addr().unwrap().to_string(), ..place(&admin) };
-    let error = silent.lead_to(&group, Duration::from_millis(100)).await.unwrap_err();
+    let silent = AdminInterface { address: silent.local_addr().unwrap().to_string(), ..place(&admin) };
+    let error = silent.point_to(&group, Duration::from_millis(100)).await.unwrap_err();
     assert!(matches!(error, ProxySqlError::Late(_)), "{error}");
 }
 
@@ -230,7 +233,7 @@ async fn a_server_keeps_all_columns_when_it_moves_or_returns() {
     };
     let (before, place) = (servers(), place(&admin));
 
-    assert!(place.lead_to(&groups("db-2:3306", &["db-1:3306"]), LIMIT).await.unwrap());
+    assert!(place.point_to(&groups("db-2:3306", &["db-1:3306"]), LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "20 db-1 3306 ONLINE 1"]);
     assert_eq!(servers(), before, "after a switchover");
     for (hostgroup, current) in [(10, vec!["db-2:3306".parse().unwrap()]), (30, Vec::<ServerAddr>::new())] {
@@ -239,14 +242,14 @@ async fn a_server_keeps_all_columns_when_it_moves_or_returns() {
 
     // In a failover the reader hostgroup is emptied first, and the old primary is in no hostgroup until it rejoins.
     let failed_over = groups("db-1:3306", &[]);
-    assert!(place.lead_to(&failed_over[1..], LIMIT).await.unwrap());
-    assert!(place.lead_to(&failed_over, LIMIT).await.unwrap());
+    assert!(place.point_to(&failed_over[1..], LIMIT).await.unwrap());
+    assert!(place.point_to(&failed_over, LIMIT).await.unwrap());
     assert_eq!(servers(), before[..1], "after a failover");
-    assert!(place.lead_to(&groups("db-1:3306", &["db-2:3306"]), LIMIT).await.unwrap());
+    assert!(place.point_to(&groups("db-1:3306", &["db-2:3306"]), LIMIT).await.unwrap());
     assert_eq!(servers(), before, "after the old primary has rejoined");
     assert_eq!(admin.run("SELECT count(*) FROM mysql_servers").unwrap(), [["2"]], "no offline row is left");
 
-    assert!(place.lead_to(&groups("db-1:3306", &["db-3:3306"]), LIMIT).await.unwrap());
+    assert!(place.point_to(&groups("db-1:3306", &["db-3:3306"]), LIMIT).await.unwrap());
     assert_eq!(servers()[1][1..], before[1][1..], "a new server copies a row of its hostgroup");
 }
 
@@ -254,7 +257,7 @@ async fn a_server_keeps_all_columns_when_it_moves_or_returns() {
 async fn the_number_of_offline_rows_is_limited() {
     let rows: Vec<_> = (0..100).map(|pod| format!("(20, 'pod-{pod}', 3306, 'ONLINE', 1, 500, 1)")).collect();
     let admin = Admin::start(&rows.join(", ")).await;
-    assert!(place(&admin).lead_to(&groups("db-1:3306", &["pod-0:3306"]), LIMIT).await.unwrap());
+    assert!(place(&admin).point_to(&groups("db-1:3306", &["pod-0:3306"]), LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-1 3306 ONLINE 1", "20 pod-0 3306 ONLINE 1"]);
     assert_eq!(admin.run("SELECT count(*) FROM mysql_servers WHERE status = 'OFFLINE_HARD'").unwrap(), [["64"]]);
 }

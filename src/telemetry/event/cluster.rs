@@ -50,7 +50,7 @@ impl Event for InvalidCluster<'_> {
 
 /// The view of a cluster, from which its status is written, changed.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterShown<'a> {
+pub struct ClusterViewChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Current view.
@@ -59,7 +59,7 @@ pub struct ClusterShown<'a> {
     pub before: Option<&'a ClusterView>,
 }
 
-impl Event for ClusterShown<'_> {
+impl Event for ClusterViewChanged<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, view, before } = self;
         metrics.cluster(cluster, view.servers.len(), view.epoch);
@@ -116,16 +116,20 @@ impl Event for ClusterRemoved<'_> {
     }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ClusterViewChanged as ClusterShown;
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        core::{id::Epoch, readiness::Readiness, status::Answer},
+        core::{id::Epoch, readiness::Readiness, status::ConditionValue},
         telemetry::logging::tests::Lines,
     };
 
     fn view() -> ClusterView {
-        let yes = || Answer::new(Some(true), "AsIs", "as it should be");
+        let yes = || ConditionValue::new(Some(true), "AsIs", "as it should be");
         ClusterView {
             name: None,
             warnings: Vec::new(),
@@ -149,10 +153,10 @@ mod tests {
                 candidates: Vec::new(),
             },
             writable: yes(),
-            replicating: Answer::new(None, "Unknown", "not seen yet"),
+            replicating: ConditionValue::new(None, "Unknown", "not seen yet"),
             durable: yes(),
             ready: yes(),
-            paused: Answer::new(Some(false), "NotPaused", ""),
+            paused: ConditionValue::new(Some(false), "NotPaused", ""),
             recovering: None,
             writer: None,
             readers: None,
@@ -165,8 +169,8 @@ mod tests {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let lines = Lines::of("info", |_| {
             let view = view();
-            ClusterShown { cluster: &cluster, view: &view, before: None }.emit(&metrics);
-            ClusterShown { cluster: &cluster, view: &view, before: Some(&view) }.emit(&metrics);
+            ClusterViewChanged { cluster: &cluster, view: &view, before: None }.emit(&metrics);
+            ClusterViewChanged { cluster: &cluster, view: &view, before: Some(&view) }.emit(&metrics);
         });
         assert_eq!(lines.len(), 1, "an unchanged view is not logged again");
         assert_eq!(

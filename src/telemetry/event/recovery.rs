@@ -4,7 +4,7 @@
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
-        recovery::{Cause, Outcome, Part, Phase, Recovery, RecoveryKind},
+        recovery::{Cause, FailedRole, Outcome, Phase, Recovery, RecoveryKind},
     },
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
@@ -31,7 +31,7 @@ impl RecoveryPhase<'_> {
     /// Returns the name of this kind of recovery in messages.
     fn noun(&self) -> &'static str {
         match (self.recovery.part, self.recovery.cause.kind()) {
-            (Part::IntermediatePrimary, _) => "replica relocation",
+            (FailedRole::IntermediatePrimary, _) => "replica relocation",
             (_, RecoveryKind::Dead | RecoveryKind::Stalled) => "failover",
             (_, RecoveryKind::Forced) => "forced failover",
             (_, RecoveryKind::Switchover) => "switchover",
@@ -46,7 +46,9 @@ impl RecoveryPhase<'_> {
             Phase::Succeeded => "succeeded",
             Phase::Failed => "failed",
             Phase::Refused => "was refused",
-            _ if self.recovery.part == Part::IntermediatePrimary || self.recovery.cause.reopens() => "is in progress",
+            _ if self.recovery.part == FailedRole::IntermediatePrimary || self.recovery.cause.reopens() => {
+                "is in progress"
+            }
             Phase::Fencing => "is fencing the old primary",
             Phase::Choosing => "is choosing the new primary",
             Phase::Promoting => "is promoting the new primary",
@@ -58,9 +60,9 @@ impl RecoveryPhase<'_> {
     /// Returns the note of the Kubernetes Event. It contains no timings, because Events are aggregated.
     fn note(&self) -> String {
         match self.recovery.part {
-            Part::Primary if self.recovery.cause.reopens() => self.reopening_note(),
-            Part::Primary => self.promotion_note(),
-            Part::IntermediatePrimary => self.relocation_note(),
+            FailedRole::Primary if self.recovery.cause.reopens() => self.reopening_note(),
+            FailedRole::Primary => self.promotion_note(),
+            FailedRole::IntermediatePrimary => self.relocation_note(),
         }
     }
 
@@ -138,9 +140,9 @@ impl Event for RecoveryPhase<'_> {
             _ => EventType::Normal,
         };
         let action = match self.recovery.part {
-            Part::Primary if self.recovery.cause.reopens() => "Reopening",
-            Part::Primary => "Failover",
-            Part::IntermediatePrimary => "Relocation",
+            FailedRole::Primary if self.recovery.cause.reopens() => "Reopening",
+            FailedRole::Primary => "Failover",
+            FailedRole::IntermediatePrimary => "Relocation",
         };
         let reason = format!("{action}{}", phase_name(self.recovery.phase));
         vec![KubernetesEvent::new(type_, &reason, action, &self.note())]
@@ -183,7 +185,7 @@ impl Event for StepTaken<'_> {
 
 /// The operator took over a recovery that it had delegated to a Job.
 #[derive(Debug, Clone, Copy)]
-pub struct TakenBack<'a> {
+pub struct JobTakenOver<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record.
@@ -194,7 +196,7 @@ pub struct TakenBack<'a> {
     pub reason: &'a str,
 }
 
-impl Event for TakenBack<'_> {
+impl Event for JobTakenOver<'_> {
     fn emit(&self, _: &Metrics) {
         let Self { cluster, record: recovery, epoch, reason } = self;
         tracing::warn!(%cluster, epoch, recovery, reason, "the operator took over the recovery from its Job");
@@ -205,6 +207,10 @@ impl Event for TakenBack<'_> {
         vec![KubernetesEvent::new(EventType::Warning, "JobReplaced", "Failover", &note)]
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::JobTakenOver as TakenBack;
 
 #[cfg(test)]
 mod tests {
@@ -300,7 +306,7 @@ mod tests {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut recovery = recovery(Phase::Succeeded);
         (recovery.part, recovery.message) =
-            (Part::IntermediatePrimary, "not moved: db-4:3306 (unreachable)".to_owned());
+            (FailedRole::IntermediatePrimary, "not moved: db-4:3306 (unreachable)".to_owned());
         let record = "shop-relocation-1";
         let event = RecoveryPhase { cluster: &cluster, record, recovery: &recovery, left: None, at_ms: 1 };
         let event = event.kubernetes().remove(0);

@@ -4,7 +4,7 @@ use std::{process::Command, time::Duration};
 
 use baton::{
     api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover},
-    app::export::{Manifest, Order, save},
+    app::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
         options::{Account, Tls, TlsMode},
@@ -74,7 +74,7 @@ async fn a_released_export_is_verified_and_read_whole() {
     let stored: Value = serde_json::from_str(&read("export/errant.json")).unwrap();
     let manifest: Manifest = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(serde_json::to_value(&manifest).unwrap(), stored);
-    let order = Order {
+    let order = ExportRequest {
         server: manifest.server.parse().unwrap(),
         account: Account { user: String::new(), password: "".into() },
         tls: Tls::new(TlsMode::Disabled, None, None, std::collections::BTreeMap::new()),

@@ -14,15 +14,15 @@ use baton::{
         controller::{
             change::{Change, ClusterChange},
             mysql_cluster::{Controller, Scope},
-            show::Shower,
-            status::{Problem, Shown},
+            show::StatusWriter,
+            status::{Problem, StatusInput},
         },
         records::{
             Records,
             history::{acknowledge, history},
         },
         reviews::{self, CHANGING, READING},
-        routing::{Part, Routing, Wish, readers::Readers},
+        routing::{Routing, ServiceConfig, ServiceRole, readers::Readers},
     },
 };
 use jiff::Timestamp;
@@ -135,7 +135,7 @@ async fn only_one_executor_wins_an_epoch() {
 async fn routing_maintains_service_and_endpoint_slice() {
     let test_namespace = TestNamespace::new("routing").await;
     let uid = test_namespace.cluster(&seed()).await.uid().unwrap();
-    let service_spec = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
+    let service_spec = ServiceConfig { service: "shop-primary".to_owned(), port: 3306, part: ServiceRole::Primary };
     let routing = Routing::new(&test_namespace.client, test_namespace.key.clone(), &uid, service_spec.clone());
     routing.ensure().await.unwrap();
     let slices: Api<EndpointSlice> = test_namespace.api();
@@ -170,15 +170,15 @@ async fn routing_maintains_service_and_endpoint_slice() {
 /// Tests the replica Service. Fields that the API server adds to an EndpointSlice must not cause it to be rewritten.
 async fn check_replica_service(test_namespace: &TestNamespace, uid: &str) {
     let readers = Readers::new(&test_namespace.client, test_namespace.key.clone(), uid);
-    let service_spec = Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica };
+    let service_spec = ServiceConfig { service: "shop-replicas".to_owned(), port: 3306, part: ServiceRole::Replica };
     let to = BTreeSet::from(["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307"].map(addr));
     let leaving = BTreeSet::from([addr("10.0.0.3:3306")]);
-    assert!(readers.lead(&service_spec, &to, &leaving).await.unwrap());
+    assert!(readers.route_to(&service_spec, &to, &leaving).await.unwrap());
     assert!(
-        !readers.lead(&service_spec, &to, &leaving).await.unwrap(),
+        !readers.route_to(&service_spec, &to, &leaving).await.unwrap(),
         "an unchanged EndpointSlice must not be rewritten"
     );
-    assert!(readers.lead(&service_spec, &BTreeSet::new(), &leaving).await.unwrap());
+    assert!(readers.route_to(&service_spec, &BTreeSet::new(), &leaving).await.unwrap());
     let labels = kube::api::ListParams::default().labels("mysql.baton.dev/role=replica");
     assert_eq!(test_namespace.api::<EndpointSlice>().list(&labels).await.unwrap().items, []);
 }
@@ -188,7 +188,7 @@ async fn unchanged_status_is_not_rewritten() {
     let test_namespace = TestNamespace::new("status").await;
     test_namespace.cluster(&seed()).await;
     let problem = Problem { category: "SecretMissing".to_owned(), message: "secret s does not exist".to_owned() };
-    let shown = Shown {
+    let shown = StatusInput {
         instructions: std::collections::BTreeMap::new(),
         exports: std::collections::BTreeMap::new(),
         generation: Some(1),
@@ -201,8 +201,8 @@ async fn unchanged_status_is_not_rewritten() {
         routing: None,
         routes: None,
     };
-    assert!(Shower::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
-    assert!(!Shower::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
+    assert!(StatusWriter::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
+    assert!(!StatusWriter::new(&test_namespace.client, &test_namespace.key).write(&shown).await.unwrap());
     let status = test_namespace.read().await.status.unwrap();
     let stalled = status.conditions.iter().find(|condition| condition.type_ == "Stalled").unwrap();
     assert_eq!((stalled.status.as_str(), stalled.reason.as_str()), ("True", "SecretMissing"));
@@ -286,11 +286,12 @@ async fn token_grants_the_permissions_of_its_service_account() {
     let request: TokenRequest = from_value(json!({ "spec": { "audiences": [] } })).unwrap();
     let token = accounts.create_token_request("ann", &create, &request).await.unwrap().status.unwrap().token.unwrap();
 
-    assert_eq!(reviews::holder(&test_namespace.client, &"stolen".into()).await.unwrap(), None);
-    let ann = reviews::holder(&test_namespace.client, &token.into()).await.unwrap().unwrap();
+    assert_eq!(reviews::token_user(&test_namespace.client, &"stolen".into()).await.unwrap(), None);
+    let ann = reviews::token_user(&test_namespace.client, &token.into()).await.unwrap().unwrap();
     assert_eq!(ann.username, Some(format!("system:serviceaccount:{namespace}:ann")));
     let here = [namespace];
-    let may = async |namespaces, rights| reviews::may(&test_namespace.client, &ann, namespaces, rights).await.unwrap();
+    let may =
+        async |namespaces, rights| reviews::is_allowed(&test_namespace.client, &ann, namespaces, rights).await.unwrap();
     // A RoleBinding takes effect only after the API server's authorizer has observed it.
     let bound = async {
         while !may(&here, READING).await {

@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Deed, MysqlRegistrationSpec, Rest};
+use super::{AuditEntry, MaintenanceWindow, MysqlRegistrationSpec};
 
 /// Maximum number of audit entries. The oldest are dropped first.
 const ENTRIES_MAX: usize = 100;
@@ -14,7 +14,7 @@ const TEXT_LEN_MAX: usize = 256;
 /// Separator between the details of an entry and its expiry time.
 const UNTIL: &str = ", until ";
 
-impl Deed {
+impl AuditEntry {
     /// Creates an audit entry of type `what` for a change by the user `by`, with the details `said`. Long texts are
     /// truncated. Without `server`, the entry applies to the whole cluster, or to all clusters in the operator-wide
     /// log.
@@ -55,7 +55,10 @@ impl Item<'_> {
     }
 }
 
-fn window_items<'a>(audit_types: (&'static str, &'static str), rests: &'a [Rest]) -> impl Iterator<Item = Item<'a>> {
+fn window_items<'a>(
+    audit_types: (&'static str, &'static str),
+    rests: &'a [MaintenanceWindow],
+) -> impl Iterator<Item = Item<'a>> {
     rests.iter().map(move |rest| Item {
         audit_types,
         server: Some(&rest.server),
@@ -118,11 +121,11 @@ impl MysqlRegistrationSpec {
         change(&mut after)?;
         let (old, new) = (items(&before), items(&after));
         let removed = old.iter().filter(|item| !new.iter().any(|other| other.identity() == item.identity()));
-        let removed = removed.map(|item| Deed::new(now, item.audit_types.1, item.server, by, &item.name));
+        let removed = removed.map(|item| AuditEntry::new(now, item.audit_types.1, item.server, by, &item.name));
         let added = new.iter().filter(|item| !old.contains(item));
         let added = added.map(|item| {
             let said = format!("{}{}{}", item.name, item.value, item.until);
-            Deed::new(now, item.audit_types.0, item.server, by, &said)
+            AuditEntry::new(now, item.audit_types.0, item.server, by, &said)
         });
         let entries: Vec<_> = removed.chain(added).collect();
         let renews = |item: &&Item<'_>| {
@@ -133,16 +136,17 @@ impl MysqlRegistrationSpec {
         // reason "disk 2".
         let said = |item: &Item<'_>| format!("{}{UNTIL}", item.value);
         let renewed = new.iter().filter(renews);
-        let renewed =
-            renewed.map(|item| Deed::new(now, item.audit_types.0, item.server, by, &said(item))).collect::<Vec<_>>();
+        let renewed = renewed
+            .map(|item| AuditEntry::new(now, item.audit_types.0, item.server, by, &said(item)))
+            .collect::<Vec<_>>();
         // Scripts renew downtimes every few minutes. Keep only the latest entry for a renewed downtime or maintenance
         // window.
-        let before = |entry: &Deed| {
-            let same = |new: &Deed| (&new.what, &new.server, &new.by) == (&entry.what, &entry.server, &entry.by);
+        let before = |entry: &AuditEntry| {
+            let same = |new: &AuditEntry| (&new.what, &new.server, &new.by) == (&entry.what, &entry.server, &entry.by);
             renewed.iter().any(|new| same(new) && entry.said.starts_with(&new.said))
         };
         after.changes.retain(|entry| !before(entry));
-        Deed::add(&mut after.changes, entries);
+        AuditEntry::add(&mut after.changes, entries);
         Ok(after)
     }
 }
@@ -178,7 +182,7 @@ mod tests {
             Ok(())
         };
         let entries = before.changed(now(), "ann", replace).unwrap().changes;
-        let line = |entry: Deed| format!("{} {} {}", entry.what, entry.server.unwrap_or_default(), entry.said);
+        let line = |entry: AuditEntry| format!("{} {} {}", entry.what, entry.server.unwrap_or_default(), entry.said);
         entries.into_iter().map(line).collect()
     }
 

@@ -63,7 +63,7 @@ pub(super) fn unprobed(snapshot: &Snapshot, detection: &Detection) -> Vec<Server
     if snapshot.at.since_ms(snapshot.watching_since) > wait_ms {
         return Vec::new();
     }
-    let waiting = |state: &ServerState| state.looked_at().is_none_or(|at| at < snapshot.watching_since);
+    let waiting = |state: &ServerState| state.probed_at().is_none_or(|at| at < snapshot.watching_since);
     snapshot.servers.iter().filter(|(_, state)| waiting(state)).map(|(addr, _)| addr.clone()).collect()
 }
 

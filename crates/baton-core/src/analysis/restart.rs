@@ -3,7 +3,7 @@
 
 use super::{Act, Analysis};
 use crate::{
-    housekeeping::Duty,
+    housekeeping::PlannedAction,
     id::ServerAddr,
     observation::{Observation, Receiver},
     policy::Policy,
@@ -15,20 +15,20 @@ use crate::{
 /// Returns the receiver restarts that these analyses call for. MariaDB replicas are excluded, because restarting the
 /// receiver of a GTID channel there can discard the relay logs.
 #[must_use]
-pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<Duty> {
+pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
     let wanted = analyses.iter().filter(|analysis| analysis.actionable() && analysis.act == Act::RestartReceivers);
-    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none();
+    let allowed = |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none();
     wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(allowed).collect()
 }
 
-fn of_source(snapshot: &Snapshot, source: &ServerAddr) -> Vec<Duty> {
+fn of_source(snapshot: &Snapshot, source: &ServerAddr) -> Vec<PlannedAction> {
     let running = |seen: &Observation| {
         let mut channels = seen.channels.iter().filter(|channel| snapshot.source_of(channel) == Some(source));
         seen.identity.version.flavor == Flavor::MySql && channels.any(|channel| channel.receiver == Receiver::Running)
     };
     let replicas = snapshot.replicas_of(source).into_iter();
     let due = replicas.filter(|(_, state)| state.answering().is_some_and(running));
-    due.map(|(addr, _)| Duty {
+    due.map(|(addr, _)| PlannedAction {
         server: addr.clone(),
         action: Action::RestartReceiver,
         reason: "the replica's source does not respond to probes; a reconnect shows whether the source is still \

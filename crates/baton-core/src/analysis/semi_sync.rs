@@ -57,7 +57,7 @@ fn describe(source: &SemiSyncSource) -> String {
 /// server has been probed successfully.
 fn unknown_replicas(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let known = cx.snapshot.servers.values().all(|state| state.last.is_some());
-    let unknown = Durability::strangers(cx.snapshot, addr);
+    let unknown = Durability::unknown_replicas_to_report(cx.snapshot, addr);
     let clients = seen.semi_sync.source.as_ref()?.clients;
     (known && unknown > 0).then(|| {
         let description = format!("has semi-sync replicas that Baton does not know ({unknown} of {clients} connected)");

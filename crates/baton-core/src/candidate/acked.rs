@@ -1,6 +1,6 @@
 //! Candidate selection when commits on the new primary need semi-sync ACKs.
 
-use super::{Ballot, Chosen, Decision, decide};
+use super::{Chosen, Decision, SelectionInput, decide};
 
 /// Maximum number of candidates to try.
 const TRIED_MAX: usize = 8;
@@ -9,7 +9,7 @@ const TRIED_MAX: usize = 8;
 ///
 /// If commits would hang for lack of ACKs on every candidate tried, returns the first decision and `true`.
 #[must_use]
-pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
+pub fn decide_acked(ballot: &SelectionInput<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
     let first = decide(ballot);
     let mut last = match &first.outcome {
         Ok(chosen) if hangs(chosen) => chosen.server.clone(),
@@ -18,7 +18,7 @@ pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool)
     let mut skipped = ballot.rejected.clone();
     for _ in 1..TRIED_MAX {
         skipped.insert(last, "too few semi-sync replicas would be left if this server were promoted".to_owned());
-        let next = decide(&Ballot { rejected: &skipped, ..*ballot });
+        let next = decide(&SelectionInput { rejected: &skipped, ..*ballot });
         last = match &next.outcome {
             Ok(chosen) if hangs(chosen) => chosen.server.clone(),
             Ok(_) => return (next, false),

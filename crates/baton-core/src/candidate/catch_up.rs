@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Ballot, CatchUp, Chosen, cannot_follow, errant, handicap, loss, rank, rule_of};
+use super::{CatchUp, Chosen, SelectionInput, cannot_follow, errant, handicap, loss, rank, rule_of};
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, recovery::Loss, version::Flavor};
 
 /// Time that a preferred server gets to catch up while another eligible server has every transaction, in milliseconds.
@@ -16,7 +16,7 @@ const PREFERRED_MS: u64 = 3000;
 /// `complete` lists the eligible servers that have every transaction. `leading` is the most advanced server, and `set`
 /// is its GTID set.
 pub(super) fn catch_up_candidate(
-    ballot: &Ballot<'_>,
+    ballot: &SelectionInput<'_>,
     all: &BTreeMap<&ServerAddr, GtidSet>,
     eligible: &BTreeSet<&ServerAddr>,
     complete: &[&ServerAddr],
@@ -52,7 +52,7 @@ pub(super) fn catch_up_candidate(
 }
 
 /// Checks whether a replica can be a catch-up source: it can pass on all its transactions, and none of them is errant.
-fn can_be_source(ballot: &Ballot<'_>, addr: &ServerAddr) -> bool {
+fn can_be_source(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> bool {
     let Some(seen) = ballot.replicas.get(addr) else { return false };
     let applies =
         seen.channels.iter().all(|channel| channel.applier_error.is_none() || channel.drained(&seen.executed));

@@ -3,11 +3,14 @@
 //! If one fails while the other is writable, only the writable one may be promoted. Any other choice would leave two
 //! writable servers (safety.md, I3).
 
-use super::{Ballot, NoCandidate};
+use super::{NoCandidate, SelectionInput};
 use crate::{id::ServerAddr, observation::Observation};
 
 /// Restricts `pool` to the writable co-primary, if there is one. Fails if that server cannot be chosen.
-pub(super) fn narrow<'a>(ballot: &Ballot<'a>, pool: Vec<&'a ServerAddr>) -> Result<Vec<&'a ServerAddr>, NoCandidate> {
+pub(super) fn narrow<'a>(
+    ballot: &SelectionInput<'a>,
+    pool: Vec<&'a ServerAddr>,
+) -> Result<Vec<&'a ServerAddr>, NoCandidate> {
     match find_writable(ballot).map(|(writable, _)| writable) {
         Some(writable) if !pool.contains(&writable) || ballot.wanted.is_some_and(|wanted| wanted != writable) => {
             Err(NoCandidate::CoPrimary(writable.clone()))
@@ -18,12 +21,12 @@ pub(super) fn narrow<'a>(ballot: &Ballot<'a>, pool: Vec<&'a ServerAddr>) -> Resu
 }
 
 /// Checks that no co-primary other than `server` is writable.
-pub(super) fn allows(ballot: &Ballot<'_>, server: &ServerAddr) -> bool {
+pub(super) fn allows(ballot: &SelectionInput<'_>, server: &ServerAddr) -> bool {
     find_writable(ballot).is_none_or(|(writable, _)| writable == server)
 }
 
 /// Returns the replica that the old primary replicated from, if that replica is writable.
-pub(super) fn find_writable<'a>(ballot: &Ballot<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
+pub(super) fn find_writable<'a>(ballot: &SelectionInput<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
     let followed = &ballot.old.filter(|old| !old.channels.is_empty())?.channels;
     ballot.replicas.iter().find(|(addr, seen)| {
         let names = |uuid: &String| *uuid == seen.identity.uuid;
@@ -39,8 +42,7 @@ pub(super) fn find_writable<'a>(ballot: &Ballot<'a>) -> Option<(&'a ServerAddr, 
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use super::super::decide;
-    use super::*;
+    use super::{super::decide, *};
     use crate::{
         policy::PromotionRule,
         testing::snapshot::{Cluster, addr, policy, transactions},
@@ -67,7 +69,7 @@ mod tests {
         policy.servers.entry(addr("r")).or_default().promotion = Some(PromotionRule::Prefer);
         let replicas: BTreeMap<_, _> =
             ["b", "r"].into_iter().map(|name| (addr(name), snapshot.last(&addr(name)).unwrap().clone())).collect();
-        let decision = decide(&Ballot {
+        let decision = decide(&SelectionInput {
             old_primary: &addr("a"),
             old_uuid: None,
             old: snapshot.last(&addr("a")),

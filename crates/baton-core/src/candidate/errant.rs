@@ -2,7 +2,7 @@
 //!
 //! A replica that has any is not promoted, and they are ignored when the GTID sets of replicas are compared.
 
-use super::{Ballot, co_primary};
+use super::{SelectionInput, co_primary};
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, version::Flavor};
 
 /// Returns the errant transactions of a replica.
@@ -11,7 +11,7 @@ use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, version::Fl
 /// from outside the cluster). Nor is it if it was written by the old primary, a writable co-primary, or a server that
 /// this recovery chose earlier. On MariaDB the result is keyed by domain and server ID, and its sequence numbers may
 /// include some that other servers used.
-pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
+pub(super) fn errant(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
     let source_uuid = || seen.channels.iter().find_map(|channel| channel.source_uuid.as_deref());
     let old_uuid = ballot.old_uuid.or_else(source_uuid);
     let unseen = match seen.identity.version.flavor {
@@ -28,7 +28,7 @@ pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation)
 }
 
 /// Returns the part of `unseen` that came through an outside feed of the old primary after its last probe.
-fn from_feeds(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
+fn from_feeds(ballot: &SelectionInput<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
         return GtidSet::default();
     }
@@ -46,7 +46,7 @@ fn from_feeds(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> Gtid
 }
 
 /// Returns the old primary's known GTID set. If it is unknown, returns the union of the other replicas' executed sets.
-fn known_on_old_primary(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
+fn known_on_old_primary(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> GtidSet {
     ballot.old_set.cloned().unwrap_or_else(|| {
         let others = ballot.replicas.iter().filter(|(other, _)| *other != addr);
         others.fold(GtidSet::default(), |known, (_, other)| known.union(&other.executed))
@@ -54,7 +54,7 @@ fn known_on_old_primary(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
 }
 
 /// Returns the transactions in a MariaDB replica's binary log that the old primary was not seen to have.
-fn unseen_in_binlog(ballot: &Ballot<'_>, seen: &Observation) -> GtidSet {
+fn unseen_in_binlog(ballot: &SelectionInput<'_>, seen: &Observation) -> GtidSet {
     // The old primary's binary log state is usable only if it logs replicated transactions. Otherwise it would appear
     // to lack them.
     let logs = |old: &&Observation| old.settings.log_bin && old.settings.log_replica_updates;
@@ -67,7 +67,7 @@ fn unseen_in_binlog(ballot: &Ballot<'_>, seen: &Observation) -> GtidSet {
 }
 
 /// Returns the received and executed transactions of a server, without the errant ones.
-pub(super) fn clean_total(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
+pub(super) fn clean_total(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
     let errant = errant(ballot, addr, seen);
     // On MariaDB, an errant transaction replaces the position of its domain and hides how far replication got. The
     // applier's position is unaffected, so use that.

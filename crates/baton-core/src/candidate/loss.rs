@@ -1,13 +1,13 @@
 //! Data loss that a choice may cause, and whether `failover.dataLoss` allows it.
 
-use super::{Ballot, Chosen, NoCandidate};
+use super::{Chosen, NoCandidate, SelectionInput};
 use crate::{gtid::GtidSet, observation::Observation, policy::DataLoss, recovery::Loss, version::Flavor};
 
 /// Returns `chosen` if the policy allows its data loss.
 ///
 /// A certain loss is allowed only if `accept` is true, which is false by default with semi-sync. A possible loss is
 /// refused only if `failover.dataLoss` is explicitly `Refuse`.
-pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
+pub(super) fn allowed(ballot: &SelectionInput<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
     match &chosen.loss {
         Loss::AtLeast(missing) if !accept => Err(NoCandidate::KnownLoss(missing.count())),
         Loss::Unknown if ballot.policy.failover.data_loss == Some(DataLoss::Refuse) => Err(NoCandidate::MayLose),
@@ -17,7 +17,7 @@ pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Resu
 
 /// Returns the confirmed commits that a server with `set` lacks, as far as that is known. `leading` is the set of the
 /// most advanced replica.
-pub(super) fn loss(ballot: &Ballot<'_>, set: &GtidSet, leading: &GtidSet) -> Loss {
+pub(super) fn loss(ballot: &SelectionInput<'_>, set: &GtidSet, leading: &GtidSet) -> Loss {
     // A MariaDB primary's position includes commits that still wait for an ACK. With lossless semi-sync, ignore it: the
     // replicas have every confirmed commit.
     let mariadb = ballot.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);

@@ -3,7 +3,7 @@
 //! There are three grades. An [`exclusion`] rules a server out. A [`handicap`] makes an equally complete server
 //! preferable. An [`incompatibility`] keeps one replica from following one candidate.
 
-use super::{Ballot, EMPTY, errant::errant, facts_of, rule_of};
+use super::{EMPTY, SelectionInput, errant::errant, facts_of, rule_of};
 use crate::{
     id::ServerAddr,
     observation::{Channel, Facts, FilterKind, GtidMode, Login, Observation, Receiver, ThreadError},
@@ -24,7 +24,7 @@ pub(crate) fn errant_reason(count: u64) -> String {
 }
 
 /// Returns why a server cannot be promoted, or `None` if it can.
-pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+pub(super) fn exclusion(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rejected = ballot.rejected.get(addr).cloned();
     rejected
         .or_else(|| owned_elsewhere(ballot))
@@ -45,14 +45,14 @@ pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
     )
 }
 
-fn owned_elsewhere(ballot: &Ballot<'_>) -> Option<String> {
+fn owned_elsewhere(ballot: &SelectionInput<'_>) -> Option<String> {
     // The last probe of a dead primary may be outdated, so a user who names a candidate overrides it.
     let old = ballot.old.filter(|_| ballot.wanted.is_none()).map(|seen| (ballot.old_primary, seen));
     let replicas = ballot.replicas.iter().filter(|(_, seen)| seen.outside.channels.is_empty());
     old.into_iter().chain(replicas).find_map(|(addr, seen)| Some(other_owner(addr, seen.setup.other_owner?)))
 }
 
-fn excluded_by_spec(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn excluded_by_spec(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rule = rule_of(addr, seen, ballot.policy);
     if rule == PromotionRule::MustNot {
         return Some("the promotion rule is MustNot".to_owned());
@@ -60,7 +60,7 @@ fn excluded_by_spec(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) 
     let unknown = rule == PromotionRule::Neutral && seen.facts.promotion_rule.is_none();
     let failed = failed_query(seen, Facts::PROMOTION_RULE).filter(|_| unknown);
     let failed = failed.map(|error| format!("the promotion rule is unknown: {error}"));
-    ballot.policy.rests(addr).map(str::to_owned).or(failed)
+    ballot.policy.exclusion_reason(addr).map(str::to_owned).or(failed)
 }
 
 fn failed_query(seen: &Observation, query: &str) -> Option<String> {
@@ -81,7 +81,7 @@ fn cannot_be_source(seen: &Observation) -> Option<&'static str> {
     }
 }
 
-fn data_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn data_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     if holds(Rule::EmptyIsReset) && seen.total().is_empty() && has_transactions(ballot) {
         return Some(EMPTY.to_owned());
     }
@@ -100,7 +100,7 @@ fn data_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> O
 }
 
 /// Checks whether the cluster has any transaction. Only then is an empty server suspicious.
-fn has_transactions(ballot: &Ballot<'_>) -> bool {
+fn has_transactions(ballot: &SelectionInput<'_>) -> bool {
     let old = ballot.old_set.is_some_and(|old| !old.is_empty());
     old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
 }
@@ -109,7 +109,7 @@ fn drained(seen: &Observation) -> bool {
     seen.channels.iter().all(|channel| channel.drained(&seen.executed))
 }
 
-fn cannot_apply(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
+fn cannot_apply(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
     let channel = seen.channels.first()?;
     let discards = seen.identity.version.flavor == Flavor::MariaDb && channel.stopped();
     let reason = match &channel.applier_error {
@@ -127,7 +127,7 @@ fn cannot_apply(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
     Some(reason.to_owned())
 }
 
-fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
+fn lagging(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
     let max = ballot.policy.promotion.max_lag_s?;
     match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
         (Some(lag), _) => (lag >= max).then(|| format!("replication lag is at or above promotion.maxLag ({max} s)")),
@@ -141,7 +141,7 @@ fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
 
 /// Returns why `promotion.within` excludes a server: it is in another zone or region than the old primary, or a
 /// location is unknown.
-fn location_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn location_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
     let own = facts_of(addr, Some(seen), ballot.policy);
     let (what, query, old_place, own_place) = match ballot.policy.promotion.within {
@@ -168,7 +168,7 @@ fn location_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) 
 
 /// Returns why most of the working replicas could not replicate from a server. This excludes the server only if another
 /// one has all its transactions.
-pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
+pub(super) fn too_new(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
     let others =
         || ballot.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
     let most = |count: usize| count * 2 > others().count();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Ballot, rule_of};
+use super::{SelectionInput, rule_of};
 use crate::{
     id::ServerAddr,
     observation::Observation,
@@ -12,7 +12,7 @@ use crate::{
 
 /// Returns the verdict for every replica, best first.
 pub(super) fn records(
-    ballot: &Ballot<'_>,
+    ballot: &SelectionInput<'_>,
     exclusions: &BTreeMap<ServerAddr, String>,
     chosen: Option<&ServerAddr>,
 ) -> Vec<CandidateRecord> {

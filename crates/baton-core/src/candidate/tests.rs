@@ -28,7 +28,7 @@ fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<S
     let snapshot = cluster.look();
     let old = snapshot.last(&addr("p"));
     let seen = |name| (addr(name), snapshot.last(&addr(name)).unwrap().clone());
-    let decision = decide(&Ballot {
+    let decision = decide(&SelectionInput {
         old_primary: &addr("p"),
         old_uuid: old.map(|old| old.identity.uuid.as_str()),
         old: old.filter(|_| saw),
@@ -301,7 +301,7 @@ fn previously_chosen_server_with_a_waiting_epoch_write_ranks_first() {
         cluster.server(waits).observation.semi_sync.source = source.map(|it| SemiSyncSource { waiting: 1, ..it });
         let replicas: BTreeMap<_, _> =
             ["r1", "r2"].map(|name| (addr(name), cluster.server(name).observation.clone())).into();
-        let decision = decide(&Ballot {
+        let decision = decide(&SelectionInput {
             old_primary: &addr("p"),
             old_uuid: None,
             old: None,

@@ -53,10 +53,14 @@ fn replica_with_semi_sync_disabled_is_not_counted_as_unknown() {
     cluster.look_at("p");
     let count = |cluster: &Cluster| Durability::found(&cluster.snapshot, &addr("p")).ackers_count();
     assert_eq!(count(&cluster), 3, "the primary was probed last");
-    assert_eq!(Durability::strangers(&cluster.snapshot, &addr("p")), 0, "a known server is not reported as unknown");
+    assert_eq!(
+        Durability::unknown_replicas_to_report(&cluster.snapshot, &addr("p")),
+        0,
+        "a known server is not reported as unknown"
+    );
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3, 4, 9].map(uuid).into());
     cluster.look_at("p");
-    assert_eq!(Durability::strangers(&cluster.snapshot, &addr("p")), 1);
+    assert_eq!(Durability::unknown_replicas_to_report(&cluster.snapshot, &addr("p")), 1);
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3, 4].map(uuid).into());
     cluster.look_at("p");
     cluster.advance(10);
@@ -149,7 +153,7 @@ fn replica_that_lost_its_data_and_channel_still_counts_in_n() {
     snapshot.servers.get_mut(&addr("r1")).unwrap().last.as_mut().unwrap().identity.uuid = uuid(9);
     assert_eq!(Durability::found(snapshot, &addr("p")).ackers_count(), 2);
     let both = ["r1", "r2"].map(addr);
-    assert!(!found.fenced_by(vouching(&cluster.snapshot, &both).into_iter()));
+    assert!(!found.fenced_by(trusted_replicas(&cluster.snapshot, &both).into_iter()));
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
     cluster.server("p").failure = None;
     let found = Durability::found(&cluster.look(), &addr("p"));
@@ -168,7 +172,7 @@ fn replica_that_lost_data_counts_once_others_have_the_primary_set() {
         (seen.executed, seen.channels[0].received) = Default::default();
         let snapshot = cluster.look();
         let replicas = ["r1", "r2"].map(addr);
-        vouching(&snapshot, &replicas).into_iter().map(|addr| addr.host().to_owned()).collect::<Vec<_>>()
+        trusted_replicas(&snapshot, &replicas).into_iter().map(|addr| addr.host().to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(probes(120, 110), ["r2"]);
     assert_eq!(probes(300, 119), ["r2"]);

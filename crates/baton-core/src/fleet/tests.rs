@@ -120,7 +120,8 @@ fn unknown_column_does_not_change_the_inventory() {
 #[test]
 fn unlisted_cluster_is_pruned_after_the_delay() {
     let (left, all) = (listing(1..10), objects(10));
-    let of = |missing: &BTreeMap<String, Mono>, prune: &Prune, now| farewell(&left, &all, missing, 0, prune, at(now));
+    let of =
+        |missing: &BTreeMap<String, Mono>, prune: &Prune, now| decide_pruning(&left, &all, missing, 0, prune, at(now));
     let first = of(&BTreeMap::new(), &PRUNE, 0);
     assert_eq!((&first.missing, first.remove.len()), (&since(0, &["c0"]), 0));
     let at_once = Prune { after_ms: Some(0), ..PRUNE };
@@ -129,8 +130,8 @@ fn unlisted_cluster_is_pruned_after_the_delay() {
     assert_eq!(of(&first.missing, &PRUNE, 60).remove, ["c0".to_owned()].into());
     assert!(of(&first.missing, &Prune { after_ms: None, ..PRUNE }, 99_999).remove.is_empty());
     assert_eq!(
-        farewell(&listing(0..10), &all, &first.missing, 0, &PRUNE, at(60)),
-        Farewell::default(),
+        decide_pruning(&listing(0..10), &all, &first.missing, 0, &PRUNE, at(60)),
+        PruneDecision::default(),
         "the cluster is listed again"
     );
 }
@@ -139,7 +140,7 @@ fn unlisted_cluster_is_pruned_after_the_delay() {
 fn cluster_that_is_down_is_not_pruned_with_keep_when_down() {
     let (left, mut all, missing) = (listing(1..10), objects(10), since(0, &["c0"]));
     all.insert("c0".to_owned(), false);
-    let removed = |prune: &Prune| farewell(&left, &all, &missing, 0, prune, at(60)).remove.len();
+    let removed = |prune: &Prune| decide_pruning(&left, &all, &missing, 0, prune, at(60)).remove.len();
     assert_eq!((removed(&Prune { keep_when_down: true, ..PRUNE }), removed(&PRUNE)), (0, 1));
 }
 
@@ -161,15 +162,15 @@ fn broken_inventory_prunes_nothing() {
             "the inventory omits 1 cluster, but",
         ),
     ] {
-        let found = farewell(&inventory, &all, &missing, mistakes, &PRUNE, at(99_999));
+        let found = decide_pruning(&inventory, &all, &missing, mistakes, &PRUNE, at(99_999));
         assert!(found.held.as_ref().is_some_and(|held| held.starts_with(why)), "{found:?}");
         assert!(found.remove.is_empty() && found.missing.is_empty(), "{found:?}");
     }
     assert_eq!(
-        farewell(&listing(2..10), &all, &missing, 0, &PRUNE, at(99_999)).remove.len(),
+        decide_pruning(&listing(2..10), &all, &missing, 0, &PRUNE, at(99_999)).remove.len(),
         2,
         "this share may be pruned at once"
     );
     let none = Prune { max_share: 0, ..PRUNE };
-    assert!(farewell(&listing(1..10), &all, &missing, 0, &none, at(99_999)).held.is_some());
+    assert!(decide_pruning(&listing(1..10), &all, &missing, 0, &none, at(99_999)).held.is_some());
 }

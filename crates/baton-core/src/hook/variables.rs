@@ -8,7 +8,7 @@ use crate::{
     analysis::Code,
     id::ServerAddr,
     policy::{Mode, Policy},
-    recovery::{Loss, Outcome, Part, Recovery, RecoveryKind, StepRecord},
+    recovery::{FailedRole, Loss, Outcome, Recovery, RecoveryKind, StepRecord},
     switchover::write_block_ms,
 };
 
@@ -19,7 +19,7 @@ const REASON_LEN_MAX: usize = 200;
 
 /// Inputs for the variables that the recovery's record does not hold.
 #[derive(Debug, Clone, Copy)]
-pub struct About<'a> {
+pub struct VariableSource<'a> {
     /// Namespace of the `MysqlCluster`.
     pub namespace: &'a str,
     /// Name of the `MysqlCluster`.
@@ -91,7 +91,7 @@ pub const NAMES: [&str; 45] = [
 
 /// Returns the variables for one hook run, in the order of [`NAMES`].
 #[must_use]
-pub fn variables(about: &About<'_>, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
+pub fn variables(about: &VariableSource<'_>, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let values = own(about, recovery, run).into_iter().chain(orchestrator(about, recovery));
     NAMES.into_iter().zip(values).collect()
 }
@@ -104,10 +104,10 @@ fn text(value: Option<impl ToString>) -> String {
 fn successor(recovery: &Recovery) -> Option<&ServerAddr> {
     let named = recovery.new_primary.as_ref().filter(|_| recovery.phase.promoted());
     // A switchover knows its target in advance.
-    named.or(recovery.candidate.as_ref().filter(|_| recovery.cause.hands_over() && !recovery.phase.finished()))
+    named.or(recovery.candidate.as_ref().filter(|_| recovery.cause.is_switchover() && !recovery.phase.finished()))
 }
 
-fn own(about: &About<'_>, recovery: &Recovery, run: &Run) -> [String; 22] {
+fn own(about: &VariableSource<'_>, recovery: &Recovery, run: &Run) -> [String; 22] {
     let (lost, transactions) = match &recovery.lost {
         None => ("", None),
         Some(Loss::None) => ("None", Some(0)),
@@ -153,7 +153,7 @@ fn log(recovery: &Recovery) -> String {
     steps.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
+fn orchestrator(about: &VariableSource<'_>, recovery: &Recovery) -> [String; 23] {
     let cause = &recovery.cause;
     let code = Code::ALL.iter().find(|code| code.name() == cause.analysis);
     let command = match cause.kind() {
@@ -165,7 +165,7 @@ fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
     // orchestrator reports every manual failover or takeover as `DeadMaster`.
     let failure =
         if cause.kind().is_requested() { Some("DeadMaster") } else { code.and_then(|code| code.row().orchestrator) };
-    let master = recovery.part == Part::Primary;
+    let master = recovery.part == FailedRole::Primary;
     let co_master = code.is_some_and(|code| code.is_about_co_primary());
     let instance = match (co_master, master) {
         (true, _) => "co-master",
@@ -205,6 +205,10 @@ fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
     ]
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::VariableSource as About;
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -222,7 +226,7 @@ mod tests {
     fn variables_of(recovery: &Recovery, on: Event) -> BTreeMap<&'static str, String> {
         let policy = policy();
         let replicas = [addr("r1"), addr("r2")];
-        let about = About {
+        let about = VariableSource {
             namespace: "prod",
             cluster: "shop",
             domain: "shop.db.example",

@@ -25,7 +25,7 @@ pub enum Event {
 
 /// One hook from the spec.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wanted {
+pub struct HookSpec {
     /// Hook name, unique within the cluster.
     pub name: String,
     /// The events that trigger the hook.
@@ -39,7 +39,7 @@ pub struct Wanted {
     pub never: Option<String>,
 }
 
-impl Wanted {
+impl HookSpec {
     /// Returns whether the operation that `event` precedes must wait for this hook.
     #[must_use]
     pub fn gates(&self, event: Event) -> bool {
@@ -55,3 +55,7 @@ pub struct Run {
     /// The event that triggers the run.
     pub on: Event,
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::HookSpec as Wanted;

@@ -3,7 +3,7 @@
 //! Commits that wait for ACKs hold their connections even after the clients disconnect, so this deadlock does not
 //! resolve itself. Baton raises `max_connections`, which lasts until the primary restarts.
 
-use super::Duty;
+use super::PlannedAction;
 use crate::{
     id::ServerAddr,
     observation::{Channel, Observation},
@@ -21,8 +21,13 @@ const WAITED_MS: u64 = 1000;
 const EXTRA_CONNECTIONS: u32 = 10;
 
 /// Returns actions that raise `max_connections` and restart the rejected receivers, so that they reconnect at once.
-pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Vec<Duty> {
-    if !commits_wait(snapshot, addr, primary) || enough_connected(primary) || policy.rests(addr).is_some() {
+pub(super) fn due(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    addr: &ServerAddr,
+    primary: &Observation,
+) -> Vec<PlannedAction> {
+    if !commits_wait(snapshot, addr, primary) || enough_connected(primary) || policy.exclusion_reason(addr).is_some() {
         return Vec::new();
     }
     let full = |channel: &Channel| {
@@ -31,16 +36,16 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
     };
     let refused = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let refused: Vec<_> = refused.filter(|(_, seen)| seen.channels.iter().any(full)).collect();
-    let duty = |server: &ServerAddr, action, reason| Duty { server: server.clone(), action, reason };
+    let duty = |server: &ServerAddr, action, reason| PlannedAction { server: server.clone(), action, reason };
     let more = (!refused.is_empty()).then(|| {
         let reason =
             "commits wait for semi-sync replicas that cannot connect, because the primary has reached max_connections";
         duty(addr, Action::AllowConnections { more: EXTRA_CONNECTIONS }, reason)
     });
     // Restarting a MariaDB receiver can discard relay logs, so wait for its own retry.
-    let again = refused
-        .into_iter()
-        .filter(|(addr, seen)| seen.identity.version.flavor == Flavor::MySql && policy.rests(addr).is_none());
+    let again = refused.into_iter().filter(|(addr, seen)| {
+        seen.identity.version.flavor == Flavor::MySql && policy.exclusion_reason(addr).is_none()
+    });
     let again = again.map(|(addr, _)| {
         duty(
             addr,

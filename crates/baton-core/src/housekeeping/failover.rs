@@ -6,7 +6,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{Duty, rejoined::has_rejoined, workload::holds_feed};
+use super::{PlannedAction, rejoined::has_rejoined, workload::holds_feed};
 use crate::{
     candidate,
     durability::source_side_on,
@@ -31,12 +31,12 @@ pub(super) fn after_failover(
     record: &Recovery,
     (addr, seen): (&ServerAddr, &Observation),
     (primary_addr, primary): (&ServerAddr, &Observation),
-) -> Option<Duty> {
+) -> Option<PlannedAction> {
     let follows = |channel: &Channel| snapshot.source_of(channel) == Some(primary_addr);
-    let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
+    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     // If Baton manages semi-sync, a replica may send ACKs only after it is in the persisted membership.
     let acks = || policy.semi_sync.map(|_| in_persisted_membership(snapshot, primary_addr, addr));
-    let handling = if record.cause.hands_over() { OldPrimary::Rejoin } else { policy.failover.old_primary };
+    let handling = if record.cause.is_switchover() { OldPrimary::Rejoin } else { policy.failover.old_primary };
     let leave = handling == OldPrimary::Leave;
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
@@ -90,8 +90,8 @@ fn late_replica(
     (addr, seen): (&ServerAddr, &Observation),
     (primary_addr, primary): (&ServerAddr, &Observation),
     acks: Option<bool>,
-) -> Option<Duty> {
-    let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
+) -> Option<PlannedAction> {
+    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     let unmoved = record.pending_replicas.contains(addr) && record.missed_by(seen);
     let behind = seen.channels.iter().find(|channel| {
         let former = former_source(snapshot, channel, (primary_addr, primary));
@@ -150,7 +150,7 @@ pub(super) fn repoint_to_read_only_primary(
     policy: &Policy,
     last: &Recovery,
     (addr, primary): (&ServerAddr, &Observation),
-) -> Vec<Duty> {
+) -> Vec<PlannedAction> {
     // A recreated pod has a different address than the one in the record.
     let record = last.clone().readdressed(snapshot, policy);
     let same = record.uuids().any(|(known, uuid)| known == addr && *uuid == primary.identity.uuid);
@@ -165,7 +165,8 @@ pub(super) fn repoint_to_read_only_primary(
         let can = candidate::cannot_follow(seen, primary, &primary.executed).is_none();
         can.then(|| after_failover(snapshot, policy, &record, (other, seen), (addr, primary)))?
     };
-    let others = snapshot.servers.iter().filter(|(other, _)| *other != addr && policy.rests(other).is_none());
+    let others =
+        snapshot.servers.iter().filter(|(other, _)| *other != addr && policy.exclusion_reason(other).is_none());
     others.filter_map(due).collect()
 }
 
@@ -185,10 +186,10 @@ fn waits(seen: &Observation) -> bool {
 /// A server is skipped if it has transactions from the new epoch and no source. It has been a replica since the
 /// failover, so a user, or a failover that this process does not know yet, has promoted it.
 #[must_use]
-pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
+pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let promoted_current = |record: &&Recovery| record.phase.promoted() && record.new_primary == snapshot.primary;
     let leave = policy.failover.old_primary == OldPrimary::Leave;
-    let Some(record) = last.filter(promoted_current).filter(|record| record.cause.hands_over() || !leave) else {
+    let Some(record) = last.filter(promoted_current).filter(|record| record.cause.is_switchover() || !leave) else {
         return Vec::new();
     };
     let lost = record.left().chain([&record.old_primary]).collect::<BTreeSet<_>>();
@@ -199,7 +200,7 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
         !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };
     let reason = "the server is a former primary and is not fully fenced";
-    let fence = |addr: &ServerAddr| Duty { server: addr.clone(), action: Action::Fence, reason };
+    let fence = |addr: &ServerAddr| PlannedAction { server: addr.clone(), action: Action::Fence, reason };
     lost.into_iter().filter(open).map(fence).collect()
 }
 
@@ -210,7 +211,7 @@ pub(super) fn leftover(
     snapshot: &Snapshot,
     record: &Recovery,
     (addr, seen): (&ServerAddr, &Observation),
-) -> Option<Duty> {
+) -> Option<PlannedAction> {
     let promoted = record.phase.promoted() && record.new_primary.as_ref() == Some(addr) && !record.cause.reopens();
     let forget = Action::ForgetSource.name();
     let forgot = |step: &StepRecord| step.server == *addr && step.step == forget && step.outcome == Outcome::Done;
@@ -226,7 +227,7 @@ pub(super) fn leftover(
     let before = record.promoted_set.clone().unwrap_or_default();
     let took_part = own.is_some_and(|own| !before.contains(&own));
     let due = promoted && !took_part && !seen.channels.is_empty() && seen.channels.iter().all(left);
-    (due && !record.steps.iter().any(forgot)).then(|| Duty {
+    (due && !record.steps.iter().any(forgot)).then(|| PlannedAction {
         server: addr.clone(),
         action: Action::ForgetSource,
         reason: "the new primary still has a replication channel to the old primary",

@@ -1,6 +1,6 @@
 //! Enforces the heartbeat and timeout settings that let replicas notice a silent source, if the spec asks for it.
 
-use super::Duty;
+use super::PlannedAction;
 use crate::{
     id::ServerAddr,
     observation::{Observation, Receiver},
@@ -20,7 +20,7 @@ pub(super) fn settings(
     addr: &ServerAddr,
     seen: &Observation,
     primary: &ServerAddr,
-) -> Option<Duty> {
+) -> Option<PlannedAction> {
     // replica_net_timeout is global, and would make an outside channel with rare heartbeats reconnect all the time.
     let risky = seen.setup.pending || seen.setup.restart_risk.is_some() || seen.outside.active().next().is_some();
     if !policy.detection.enforce || risky {
@@ -32,7 +32,7 @@ pub(super) fn settings(
     let wrong = channel.heartbeat_interval_ms.is_some_and(|found| found != wanted_ms)
         || seen.settings.net_timeout_s != net_timeout_s;
     let healthy = channel.receiver == Receiver::Running && channel.applier_running && channel.drained(&seen.executed);
-    (wrong && healthy).then(|| Duty {
+    (wrong && healthy).then(|| PlannedAction {
         server: addr.clone(),
         action: Action::EnforceReplicationSettings { heartbeat_ms: wanted_ms, net_timeout_s },
         reason: "the replica's heartbeat and timeout settings would delay detecting a failed source",
@@ -52,7 +52,10 @@ fn net_timeout_s(heartbeat_ms: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{election::Timing, policy::Detection, policy::Tier};
+    use crate::{
+        election::Timing,
+        policy::{Detection, Tier},
+    };
 
     #[test]
     fn net_timeout_outlasts_a_leader_change() {

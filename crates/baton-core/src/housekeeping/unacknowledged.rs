@@ -5,7 +5,7 @@
 //! not work on MariaDB, which writes nothing more to the binary log while commits wait.
 
 use super::{
-    Duty,
+    PlannedAction,
     admission::{commits_wait, enough_connected},
 };
 use crate::{
@@ -13,12 +13,19 @@ use crate::{
 };
 
 /// Returns an action that makes an empty commit on the primary, if one is needed.
-pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Option<Duty> {
+pub(super) fn due(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    addr: &ServerAddr,
+    primary: &Observation,
+) -> Option<PlannedAction> {
     let logs = primary.identity.version.flavor == Flavor::MySql;
-    let due =
-        logs && commits_wait(snapshot, addr, primary) && enough_connected(primary) && policy.rests(addr).is_none();
+    let due = logs
+        && commits_wait(snapshot, addr, primary)
+        && enough_connected(primary)
+        && policy.exclusion_reason(addr).is_none();
     let reason = "commits wait for semi-sync ACKs that reconnected replicas send only after the next commit";
-    due.then(|| Duty { server: addr.clone(), action: Action::EmptyCommit, reason })
+    due.then(|| PlannedAction { server: addr.clone(), action: Action::EmptyCommit, reason })
 }
 
 #[cfg(test)]

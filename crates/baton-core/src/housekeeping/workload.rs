@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Duty;
+use super::PlannedAction;
 use crate::{
     id::ServerAddr,
     observation::{EventName, Events, Observation},
@@ -25,12 +25,12 @@ pub(super) fn due(
     policy: &Policy,
     promoted: Option<&Recovery>,
     primary: (&ServerAddr, &Observation),
-) -> Vec<Duty> {
+) -> Vec<PlannedAction> {
     let workload = &snapshot.workload;
     let moving = workload.moving_since.is_some() && (workload.by_recovery || promoted.is_some());
     let old = promoted.map(|record| &record.old_primary).filter(|old| *old != primary.0);
     let old = old.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
-    let duty = |action, reason| Duty { server: primary.0.clone(), action, reason };
+    let duty = |action, reason| PlannedAction { server: primary.0.clone(), action, reason };
 
     // A feed may need the channel name that the old source still has.
     let feeds = workload.missing_feeds(primary.1).filter(|_| moving && primary.1.channels.is_empty());
@@ -54,12 +54,12 @@ pub(super) fn due(
     }));
 
     due.extend(old.into_iter().flat_map(|old| release(snapshot, old, primary.1)));
-    due.retain(|duty| policy.rests(&duty.server).is_none());
+    due.retain(|duty| policy.exclusion_reason(&duty.server).is_none());
     due
 }
 
-fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primary: &Observation) -> Vec<Duty> {
-    let duty = |action, reason| Duty { server: addr.clone(), action, reason };
+fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primary: &Observation) -> Vec<PlannedAction> {
+    let duty = |action, reason| PlannedAction { server: addr.clone(), action, reason };
     let released = |source: &&ServerAddr| {
         let moved = feed(primary, source).is_some_and(|channel| !channel.stopped());
         feed(old, source).is_some_and(|it| moved && (!it.stopped() || old.setup.portable_channels.contains(&it.name)))

@@ -2,7 +2,7 @@
 //! GTIDs.
 
 use super::{
-    Course, Next,
+    Next, OperationRun,
     goal::{Context, act, await_comparison, done, refuse},
 };
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, step::Action, version::Flavor};
@@ -13,7 +13,7 @@ const INJECTED_MAX: u64 = 1000;
 const INJECTED_AT_ONCE: u64 = 50;
 
 impl Context<'_> {
-    pub(super) fn skip(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
+    pub(super) fn skip(&self, addr: &ServerAddr, seen: &Observation, progress: &OperationRun) -> Next {
         let stopped = seen.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_some());
         match () {
             () if stopped && progress.acted => Next::Done(
@@ -58,7 +58,7 @@ impl Context<'_> {
 
     /// Plans empty transactions on the primary for the server's errant GTIDs. The rows of those transactions stay on
     /// the server and are not copied.
-    pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
+    pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, progress: &OperationRun) -> Next {
         let (primary, at_primary) = self.primary;
         let set = self.errant(addr);
         let count = set.count();

@@ -1,10 +1,10 @@
 //! Evaluates operations on the threads and settings of one server: whether the requested state holds, and which action
 //! is needed next.
 
-use super::{Course, MAKE_WRITABLE_MS, Next, Task};
+use super::{MAKE_WRITABLE_MS, Next, OperationRun, Task};
 use crate::{
     durability::Durability,
-    housekeeping::{Duty, has_rejoined},
+    housekeeping::{PlannedAction, has_rejoined},
     id::ServerAddr,
     observation::{Channel, Observation, Receiver, SemiSyncSource},
     policy::{Mode, Policy},
@@ -37,7 +37,7 @@ pub(super) struct Context<'a> {
 }
 
 pub(super) fn act(server: &ServerAddr, action: Action) -> Next {
-    Next::Do(vec![Duty { server: server.clone(), action, reason: REQUESTED }])
+    Next::Do(vec![PlannedAction { server: server.clone(), action, reason: REQUESTED }])
 }
 
 pub(super) fn refuse(reason: &str) -> Next {
@@ -55,7 +55,7 @@ pub(super) fn await_comparison() -> Next {
 
 impl<'a> Context<'a> {
     /// Returns the next step. `Err` is also a next step: the early result for a server that is unknown or unavailable.
-    pub(super) fn next(self, task: Task, progress: &mut Course) -> Result<Next, Next> {
+    pub(super) fn next(self, task: Task, progress: &mut OperationRun) -> Result<Next, Next> {
         let addr = self.server;
         self.known(addr)?;
         let seen = || self.answering(addr);
@@ -158,7 +158,7 @@ impl<'a> Context<'a> {
 
     /// Returns whether there is evidence that the server was once the primary.
     pub(super) fn former(&self, addr: &ServerAddr, seen: &Observation) -> bool {
-        self.replaced(addr) || quarantine::reigned(seen, Some(self.primary.1))
+        self.replaced(addr) || quarantine::was_once_primary(seen, Some(self.primary.1))
     }
 
     fn stop(&self, addr: &ServerAddr, seen: &Observation) -> Next {
@@ -193,7 +193,7 @@ impl<'a> Context<'a> {
 
     /// Evaluates `SetWritable`. This is done by a recovery, not by an action: the recovery proves that no other server
     /// has more transactions, and persists a new epoch.
-    fn set_writable(&self, addr: &ServerAddr, progress: &mut Course) -> Next {
+    fn set_writable(&self, addr: &ServerAddr, progress: &mut OperationRun) -> Next {
         let (primary, seen) = self.primary;
         match () {
             () if addr != primary => {
@@ -274,7 +274,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, progress: &Course) -> Next {
+    fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, progress: &OperationRun) -> Next {
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match () {
             () if addr == self.primary.0 => refuse("this operation does not apply to the primary"),

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Course, Next,
+    Next, OperationRun,
     goal::{Context, act, done, refuse},
 };
 use crate::{
-    housekeeping::Duty,
+    housekeeping::PlannedAction,
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
-    relocation::{Obstacle, obstacle, silenced, toward},
+    relocation::{Obstacle, obstacle, toward, without_acks},
     snapshot::hearing::no_connection,
     step::Action,
 };
@@ -52,7 +52,7 @@ impl Context<'_> {
             Some(Obstacle::NotYet(reason)) => return Next::Wait(reason),
             None => {}
         }
-        let execute = |action| act(addr, silenced(action, self.policy));
+        let execute = |action| act(addr, without_acks(action, self.policy));
         // Repoint directly. The live source can resend any discarded relay log, and the action itself waits for
         // received transactions to be applied.
         if seen.channels.is_empty() || seen.channels.len() == 1 && seen.channels.iter().all(|one| one.applier_running) {
@@ -62,7 +62,7 @@ impl Context<'_> {
     }
 
     /// Repoints the replicas that the server had when the operation started.
-    pub(super) fn relocate_replicas(&self, source: &ServerAddr, progress: &mut Course) -> Next {
+    pub(super) fn relocate_replicas(&self, source: &ServerAddr, progress: &mut OperationRun) -> Next {
         let server = self.server;
         let known = || self.topology.replicas(server).filter(|addr| *addr != source).cloned().collect();
         let wanted: &BTreeSet<_> = progress.wanted.get_or_insert_with(known);
@@ -84,7 +84,8 @@ impl Context<'_> {
         }
         // Move one semi-sync replica at a time, because the check that commits do not depend on a replica considers
         // only one.
-        let acks = |duty: &Duty| self.snapshot.last(&duty.server).is_some_and(|seen| seen.semi_sync.acknowledges());
+        let acks =
+            |duty: &PlannedAction| self.snapshot.last(&duty.server).is_some_and(|seen| seen.semi_sync.acknowledges());
         let first = due.iter().find(|duty| acks(duty)).map(|duty| duty.server.clone());
         due.retain(|duty| !acks(duty) || first.as_ref() == Some(&duty.server));
         due.truncate(AT_ONCE);
@@ -99,7 +100,7 @@ impl Context<'_> {
 
     /// Repoints the server's replicas to the one that most of the others can follow. Ties go to the most advanced
     /// replica.
-    pub(super) fn regroup(&self, progress: &mut Course) -> Next {
+    pub(super) fn regroup(&self, progress: &mut OperationRun) -> Next {
         let replicas: Vec<_> =
             self.topology.replicas(self.server).filter(|addr| self.answering(addr).is_ok()).collect();
         let follows = |addr: &ServerAddr, leader: &ServerAddr| {

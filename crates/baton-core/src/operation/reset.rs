@@ -6,7 +6,7 @@
 //! reset.
 
 use super::{
-    Course, Next,
+    Next, OperationRun,
     goal::{Context, act, await_comparison, done, refuse, start},
 };
 use crate::{
@@ -32,7 +32,7 @@ pub struct Kept {
 }
 
 impl Context<'_> {
-    pub(super) fn reset_errant(&self, addr: &ServerAddr, seen: &Observation, progress: &mut Course) -> Next {
+    pub(super) fn reset_errant(&self, addr: &ServerAddr, seen: &Observation, progress: &mut OperationRun) -> Next {
         let (primary, at_primary) = self.primary;
         let has = &seen.executed;
         let reset = |to: &GtidSet| act(addr, Action::ResetGtids { from: has.clone(), to: to.clone() });
@@ -115,7 +115,7 @@ impl Context<'_> {
 
     /// Restarts replication once the errant GTIDs are gone. A replica that does not lead to the current primary stays
     /// stopped: a failover may have left it pointing to an old primary, to which it must not send ACKs.
-    fn resume_replication(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
+    fn resume_replication(&self, addr: &ServerAddr, seen: &Observation, progress: &OperationRun) -> Next {
         let started = progress.steps.iter().any(|step| step.step == Action::StartReplication.name());
         let below = |channel: &Channel| {
             self.snapshot.source_of(channel).is_some_and(|source| self.snapshot.leads_to(source, self.primary.0))

@@ -47,8 +47,8 @@ fn done(cluster: &mut Cluster, server: &str, action: &Action) {
     }
 }
 
-fn progress(server: &str, task: Task) -> Course {
-    Course::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
+fn progress(server: &str, task: Task) -> OperationRun {
+    OperationRun::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
 }
 
 /// Runs an operation to its end. Returns its final phase, its message and its steps.
@@ -66,7 +66,7 @@ fn run_to_end(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) 
         if !due.is_empty() {
             progress.record();
         }
-        for Duty { server, action, .. } in due {
+        for PlannedAction { server, action, .. } in due {
             progress.started(snapshot.at, &server, action.clone());
             done(cluster, server.host(), &action);
             progress.acted(snapshot.at, &server, None);
@@ -194,7 +194,7 @@ fn failover(old: &str, new: &str, began_ms: u64) -> Recovery {
 }
 
 /// Runs one pass. Returns the name of the first due action, or else the operation's message.
-fn compared(cluster: &mut Cluster, mut progress: Course, last: &Recovery) -> String {
+fn compared(cluster: &mut Cluster, mut progress: OperationRun, last: &Recovery) -> String {
     progress.since = cluster.snapshot.at;
     let snapshot = cluster.look();
     let due = progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), Some(last));

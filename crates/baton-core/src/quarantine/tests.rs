@@ -81,13 +81,13 @@ fn grown_errant_set_is_reported_only_after_the_next_primary_probe() {
 #[test]
 fn quarantine_state_is_unknown_until_compared_with_the_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
-    assert_eq!(unjudged(&cluster.snapshot).len(), 2);
+    assert_eq!(not_yet_compared(&cluster.snapshot).len(), 2);
     cluster.look_at("r1");
     cluster.advance(10);
     cluster.look_at("p");
-    assert_eq!(unjudged(&cluster.snapshot).into_iter().collect::<Vec<_>>(), [addr("r2")]);
+    assert_eq!(not_yet_compared(&cluster.snapshot).into_iter().collect::<Vec<_>>(), [addr("r2")]);
     cluster.look();
-    assert!(unjudged(&cluster.snapshot).is_empty());
+    assert!(not_yet_compared(&cluster.snapshot).is_empty());
 }
 
 /// A named change to the record that breaks the proof.

@@ -22,7 +22,7 @@ pub struct Copying {
 
 /// The progress of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Course {
+pub enum CloneProgress {
     /// The clone is running on the connection with this ID.
     Copying(u64),
     /// No clone is running, and the server still has its old data.
@@ -46,34 +46,34 @@ pub enum Course {
 /// An interrupted clone leaves a server without data and with an empty GTID set. Such a server must not be mistaken for
 /// one that merely has no errant transactions.
 #[must_use]
-pub fn course(
+pub fn clone_progress(
     seen: &Observation,
     copying: Option<&Copying>,
     (addr, primary): (&ServerAddr, &Observation),
     before: Option<&GtidSet>,
-) -> Course {
+) -> CloneProgress {
     let state = copying.map_or("", |copying| copying.state.as_str());
     let session = copying.and_then(|copying| copying.session);
     if let Some(session) = session.filter(|_| state == "In Progress") {
-        return Course::Copying(session);
+        return CloneProgress::Copying(session);
     }
     let error = copying.map(|copying| copying.error.as_str()).filter(|error| !error.is_empty());
-    let broken = || Course::Broken(error.unwrap_or("the clone was interrupted").to_owned());
-    let Some(errant) = extra(seen, primary) else { return Course::Unknown };
+    let broken = || CloneProgress::Broken(error.unwrap_or("the clone was interrupted").to_owned());
+    let Some(errant) = extra(seen, primary) else { return CloneProgress::Unknown };
     match state {
         "Failed" | "In Progress" => broken(),
-        _ if seen.executed.is_empty() => Course::Broken(
+        _ if seen.executed.is_empty() => CloneProgress::Broken(
             "the server is empty (gtid_executed is empty), probably after an interrupted clone".to_owned(),
         ),
         // The `Completed` state may belong to an earlier clone.
         "Completed" if !errant.is_empty() => match before {
-            Some(before) if errant == *before => Course::Idle,
-            Some(_) => Course::Astray(errant),
-            None => Course::Unknown,
+            Some(before) if errant == *before => CloneProgress::Idle,
+            Some(_) => CloneProgress::Astray(errant),
+            None => CloneProgress::Unknown,
         },
-        "Completed" if follows(seen, addr, primary) => Course::Joined,
-        "Completed" => Course::Join,
-        _ => Course::Idle,
+        "Completed" if follows(seen, addr, primary) => CloneProgress::Joined,
+        "Completed" => CloneProgress::Join,
+        _ => CloneProgress::Idle,
     }
 }
 

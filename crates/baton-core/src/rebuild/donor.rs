@@ -1,7 +1,7 @@
 //! Chooses the donor for a rebuild: an up-to-date replica of the primary that has no errant transactions and can be
 //! cloned. The primary is used only if no replica qualifies, because cloning loads the donor's disk and network.
 
-use super::{Facts, Refusal, Scene, Seen, check_plugin, check_privileges, waits};
+use super::{CloneProbe, DecisionInputs, Facts, Refusal, check_plugin, check_privileges, waits};
 use crate::{
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
@@ -17,9 +17,9 @@ const DONOR_RIGHTS: [&str; 1] = ["BACKUP_ADMIN"];
 
 /// Returns the donor, with an explanation if it is the primary.
 pub(super) fn choose<'a>(
-    inputs: &Scene<'a>,
-    recipient: &Seen,
-    (primary_addr, primary): (&'a ServerAddr, &'a Seen),
+    inputs: &DecisionInputs<'a>,
+    recipient: &CloneProbe,
+    (primary_addr, primary): (&'a ServerAddr, &'a CloneProbe),
 ) -> Result<(&'a ServerAddr, String), Refusal> {
     let (mut eligible, mut reasons) = (Vec::new(), Vec::new());
     for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| *addr != primary_addr && **addr != inputs.one.server) {
@@ -62,13 +62,13 @@ pub(super) fn choose<'a>(
 /// Checks that a server is a healthy, unfiltered, direct replica of the primary without errant transactions. Returns
 /// its lag in seconds.
 fn check_replica(
-    inputs: &Scene<'_>,
+    inputs: &DecisionInputs<'_>,
     addr: &ServerAddr,
-    seen: &Seen,
-    (primary_addr, primary): (&ServerAddr, &Seen),
+    seen: &CloneProbe,
+    (primary_addr, primary): (&ServerAddr, &CloneProbe),
 ) -> Result<u64, String> {
     let probe = &seen.look;
-    if let Some(reason) = inputs.policy.rests(addr) {
+    if let Some(reason) = inputs.policy.exclusion_reason(addr) {
         return Err(reason.to_owned());
     }
     let [channel] = probe.channels.as_slice() else { return Err("not exactly one replication channel".to_owned()) };
@@ -92,7 +92,7 @@ fn check_replica(
     Err(reason.to_owned())
 }
 
-fn uuid(seen: &Seen) -> &str {
+fn uuid(seen: &CloneProbe) -> &str {
     &seen.look.identity.uuid
 }
 
@@ -105,7 +105,12 @@ fn lags(channel: &Channel) -> bool {
 }
 
 /// Checks that the donor can be cloned to the recipient, and that the recipient could then replicate from the primary.
-fn check_compatibility(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
+fn check_compatibility(
+    addr: &ServerAddr,
+    donor: &CloneProbe,
+    recipient: &CloneProbe,
+    primary: &CloneProbe,
+) -> Result<(), Refusal> {
     let (probe, version) = (&donor.look, recipient.look.identity.version);
     if addr.host().contains(':') {
         return Err(waits(format!("{addr} is an IPv6 address, which CLONE does not support")));

@@ -26,7 +26,7 @@ struct Fixture {
     primary: Option<ServerAddr>,
     writable: bool,
     ackers: BTreeSet<ServerAddr>,
-    looks: BTreeMap<ServerAddr, Result<Seen, String>>,
+    looks: BTreeMap<ServerAddr, Result<CloneProbe, String>>,
     verify: bool,
 }
 
@@ -61,7 +61,7 @@ fn fixture() -> Fixture {
     let snapshot = cluster.look();
     let seen = |name: &str| {
         let look = snapshot.servers[&addr(name)].last.clone().unwrap();
-        (addr(name), Ok(Seen { look, facts: facts() }))
+        (addr(name), Ok(CloneProbe { look, facts: facts() }))
     };
     let mut spec = policy();
     spec.failover.rebuild = true;
@@ -91,7 +91,7 @@ fn fixture() -> Fixture {
 
 impl Fixture {
     fn plan(&self) -> Result<Plan, Refusal> {
-        plan(&Scene {
+        plan(&DecisionInputs {
             policy: &self.policy,
             one: &self.one,
             replaced: self.replaced.as_deref().map(|uuid| (uuid, &self.promoted)),
@@ -106,7 +106,7 @@ impl Fixture {
         })
     }
 
-    fn seen(&mut self, name: &str) -> &mut Seen {
+    fn seen(&mut self, name: &str) -> &mut CloneProbe {
         self.looks.get_mut(&addr(name)).unwrap().as_mut().unwrap()
     }
 }
@@ -346,7 +346,7 @@ fn donor_is_a_current_replica_without_errant_transactions() {
 
 #[test]
 fn donor_and_recipient_must_be_compatible() {
-    let all = |change: fn(&mut Seen)| {
+    let all = |change: fn(&mut CloneProbe)| {
         refusal(|fixture| {
             for name in ["p", "r1", "r2"] {
                 change(fixture.seen(name));

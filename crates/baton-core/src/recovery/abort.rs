@@ -60,7 +60,7 @@ impl Machine {
             // A previous executor may have persisted a choice. Clear it for a switchover that is aborted before the
             // point of no return.
             self.record.new_primary =
-                self.record.new_primary.take().filter(|_| begun || !self.record.cause.hands_over());
+                self.record.new_primary.take().filter(|_| begun || !self.record.cause.is_switchover());
             self.enter_restoring(phase, gate, effects);
         }
     }

@@ -29,7 +29,7 @@ impl Machine {
     /// writes, or if a switchover may have blocked writes. Always false for a forced failover, whose record belongs to
     /// the user and is never recreated.
     #[must_use]
-    pub fn left_halfway(&self) -> bool {
+    pub fn is_irreversible(&self) -> bool {
         let changed = self
             .members
             .values()
@@ -37,7 +37,7 @@ impl Machine {
         // A previous executor may have made the chosen server writable, even if it is read-only now.
         let begun = changed || self.past_point_of_no_return();
         let cause = &self.record.cause;
-        let switching_over = cause.hands_over() && self.record.phase != Phase::Pending;
+        let switching_over = cause.is_switchover() && self.record.phase != Phase::Pending;
         (begun || switching_over) && !cause.is_forced() && !cause.reopens()
     }
 }
@@ -68,9 +68,9 @@ mod tests {
         assert!(machine.left_stopped().is_empty());
         machine.step(gate, Event::Begun(Ok(())));
         assert_eq!(machine.left_stopped(), [addr("r1"), addr("r2")]);
-        assert!(!machine.left_halfway());
+        assert!(!machine.is_irreversible());
         machine.members.get_mut(&addr("r1")).unwrap().changes.maybe_writable = true;
-        assert!(machine.left_stopped().is_empty() && machine.left_halfway());
+        assert!(machine.left_stopped().is_empty() && machine.is_irreversible());
         let mut record = machine.record().clone();
         (record.phase, record.new_primary) = (Phase::Fencing, Some(addr("r1")));
         let mut next = Machine::resume(record, &snapshot, &policy(), "b", (snapshot.at, 0));
@@ -79,7 +79,7 @@ mod tests {
             (chosen.link.stopped, chosen.changes.maybe_writable) = (true, false);
             let probe = chosen.probe.as_mut().unwrap();
             probe.executed = probe.executed.union(&transactions(2, last));
-            assert_eq!(next.left_halfway(), last > 0, "{last} transactions originated on r1");
+            assert_eq!(next.is_irreversible(), last > 0, "{last} transactions originated on r1");
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     id::ServerAddr,
     observation::Observation,
-    snapshot::forgot::Forgot,
+    snapshot::forgot::LostTransactions,
     step::{Action, ActionError},
     time::Mono,
 };
@@ -100,7 +100,7 @@ impl Machine {
                 let returned = member.error.is_some();
                 let displaced = displaced(member, probe, self.record.server_uuids.get(server));
                 member.forgot =
-                    Forgot::fold(member.forgot.take(), member.probe.as_ref(), probe, returned).or(displaced);
+                    LostTransactions::fold(member.forgot.take(), member.probe.as_ref(), probe, returned).or(displaced);
                 member.probe = Some((**probe).clone());
                 member.error = None;
                 member.failures = 0;
@@ -130,8 +130,8 @@ impl Machine {
 /// Returns a data loss marker if a replica's UUID differs from the recorded one and this process never probed the
 /// recorded server. The replica was replaced or lost its data, so it may lack commits that were acknowledged from that
 /// address.
-fn displaced(member: &Member, probe: &Observation, known: Option<&String>) -> Option<Forgot> {
+fn displaced(member: &Member, probe: &Observation, known: Option<&String>) -> Option<LostTransactions> {
     let other = |probe: &Observation| known.is_some_and(|uuid| *uuid != probe.identity.uuid);
     let displaced = !member.link.stopped && other(probe) && member.probe.as_ref().is_none_or(other);
-    displaced.then(|| Forgot { since: probe.at, acked: true, owed: None, was: known.cloned() })
+    displaced.then(|| LostTransactions { since: probe.at, acked: true, owed: None, was: known.cloned() })
 }

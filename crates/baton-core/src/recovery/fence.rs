@@ -39,7 +39,7 @@ impl Machine {
         for before in self.record.left() {
             self.members.get_mut(before).into_iter().for_each(|member| member.link.exemption.abandon_check());
         }
-        if !self.record.cause.hands_over() {
+        if !self.record.cause.is_switchover() {
             self.withdraw_route(gate, effects);
         }
         if !self.enter_forced_fencing(gate, effects) {
@@ -104,7 +104,7 @@ impl Machine {
         let old = [self.record.old_primary_set.as_ref(), self.old.before_failure.as_ref().map(|old| &old.executed)];
         let no_transactions = all.is_empty() && old.into_iter().flatten().all(GtidSet::is_empty);
         let counts =
-            |member: &Member| no_transactions || member.forgot.as_ref().is_none_or(|forgot| forgot.made_good(&all));
+            |member: &Member| no_transactions || member.forgot.as_ref().is_none_or(|forgot| forgot.is_covered_by(&all));
         stopped().filter(|(_, member)| counts(member)).map(|(addr, _)| addr).collect()
     }
 

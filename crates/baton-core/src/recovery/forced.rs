@@ -76,7 +76,7 @@ impl Forced {
     /// Returns the initial state, or `None` if the cause is a dead primary. `probe` is the latest probe of the old
     /// primary, and `responds` is whether it currently responds.
     pub(super) fn of(record: &Recovery, probe: Option<&Observation>, responds: bool) -> Option<Self> {
-        record.cause.spares_the_living().then(|| Self {
+        record.cause.old_primary_may_be_alive().then(|| Self {
             dead: record.stored().closed && !responds,
             before: probe.cloned(),
             after: None,
@@ -180,7 +180,7 @@ impl Machine {
                 false
             }
             WriteStop::Draining(set, since) => {
-                let returns = self.record.cause.hands_over() && !self.past_point_of_no_return();
+                let returns = self.record.cause.is_switchover() && !self.past_point_of_no_return();
                 let received = self.was_received(&set) || !holds(Rule::HandsOverAll);
                 // A switchover also needs a response from the candidate after writes were blocked. If the replicas
                 // moved to a dead candidate and back, the old primary could take a second to process their ACKs again.

@@ -11,8 +11,8 @@ impl Machine {
     /// whether that is acceptable.
     ///
     /// Returns false, and changes nothing, if fencing is already over or the recovery is a switchover.
-    pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
-        if !matches!(self.stage, Stage::Begin | Stage::Fence) || self.record.cause.hands_over() {
+    pub fn declare_gone(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
+        if !matches!(self.stage, Stage::Begin | Stage::Fence) || self.record.cause.is_switchover() {
             return false;
         }
         let old = self.record.old_primary.clone();
@@ -53,7 +53,7 @@ mod tests {
         let snapshot = cluster.look();
         let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
         let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", Mono(0));
-        assert!(machine.give_up_on(&[addr("r1")], &snapshot, &policy()));
+        assert!(machine.declare_gone(&[addr("r1")], &snapshot, &policy()));
         assert_eq!(machine.durability.fence_needs(), 2);
         assert_eq!(machine.record().durability(), machine.durability);
     }

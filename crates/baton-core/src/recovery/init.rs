@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Cause, Part, Phase, Recovery, Timings,
+    Cause, FailedRole, Phase, Recovery, Timings,
     forced::Forced,
     job::Handoff,
     machine::{Clock, Machine, Stage},
@@ -31,7 +31,7 @@ use crate::{
 impl Recovery {
     /// Creates a `Pending` record for the recovery of `cause.server`, with all other fields empty.
     #[must_use]
-    pub fn intent(part: Part, epoch: Epoch, executor: &str, cause: Cause) -> Self {
+    pub fn intent(part: FailedRole, epoch: Epoch, executor: &str, cause: Cause) -> Self {
         Self {
             record: String::new(),
             part,
@@ -94,8 +94,8 @@ impl Machine {
             unknown_ackers: durability.unknown_ackers,
             wait_count: durability.wait_count,
             lossless: durability.lossless,
-            hooks: hook::plan(&policy.hooks, Part::Primary, &cause),
-            ..Recovery::intent(Part::Primary, epoch, executor, cause)
+            hooks: hook::plan(&policy.hooks, FailedRole::Primary, &cause),
+            ..Recovery::intent(FailedRole::Primary, epoch, executor, cause)
         };
         let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
         machine.note_stopped_for_maintenance();
@@ -107,7 +107,7 @@ impl Machine {
     fn note_stopped_for_maintenance(&mut self) {
         for (addr, member) in &mut self.members {
             member.in_maintenance =
-                self.policy.rests(addr).is_some() && member.probe.as_ref().is_some_and(receivers_stopped);
+                self.policy.exclusion_reason(addr).is_some() && member.probe.as_ref().is_some_and(receivers_stopped);
         }
         let resting = self.members.iter().filter(|(_, member)| member.in_maintenance);
         self.record.resting_replicas = resting.map(|(addr, _)| addr.clone()).collect();
@@ -140,13 +140,13 @@ impl Machine {
             member.require_fresh_probe(since, snapshot.at);
             // The previous executor may have written to any of these servers.
             member.changes.promotion = PromotionWrites::Possible;
-            member.changes.needs_restore = machine.record.cause.hands_over() && detached.contains(addr);
+            member.changes.needs_restore = machine.record.cause.is_switchover() && detached.contains(addr);
         }
         if let Some(forced) = &mut machine.forced {
             forced.resumed = true;
             // Only without semi-sync does a probe of the chosen server show all its transactions. With semi-sync, its
             // replicas may have one that it has not committed yet.
-            let back = machine.record.cause.hands_over() && machine.record.wait_count == 0;
+            let back = machine.record.cause.is_switchover() && machine.record.wait_count == 0;
             forced.writable_at_takeover = machine.old.writable.as_ref().filter(|_| back).map(|_| since);
         }
         let chosen = machine.record.new_primary.as_ref();
@@ -184,7 +184,8 @@ impl Machine {
             .filter(|addr| !policy.rebuilding.contains(*addr) || record.new_primary.as_ref() == Some(*addr))
             .map(|addr| {
                 let mut member = Member::from_snapshot(snapshot, addr, record.new_primary.as_ref());
-                member.in_maintenance = record.resting_replicas.contains(addr) && policy.rests(addr).is_some();
+                member.in_maintenance =
+                    record.resting_replicas.contains(addr) && policy.exclusion_reason(addr).is_some();
                 (addr.clone(), member)
             })
             .collect();
@@ -202,7 +203,7 @@ impl Machine {
         let reopen = Reopening {
             attempt: None,
             // An aborted recovery restores the old primary's previous wait count instead of using the membership.
-            membership: reopen::kept(snapshot, policy, &record.old_primary).filter(|_| reopens),
+            membership: reopen::persisted_membership(snapshot, policy, &record.old_primary).filter(|_| reopens),
             // A non-empty reason means that a user requested the recovery.
             objection: reopens
                 .then(|| reopen::objection(snapshot, policy, &record.old_primary, !record.cause.reason.is_empty()))

@@ -53,7 +53,7 @@ impl Handoff {
 
 impl Machine {
     /// Schedules a handoff to the Job `name`, which is created before the handoff.
-    pub fn leave_to(&mut self, name: String, when: When) {
+    pub fn hand_off_to(&mut self, name: String, when: When) {
         self.record.job = Some(JobRecord { name, problem: String::new() });
         self.handoff.when = Some(when);
     }
@@ -64,7 +64,7 @@ impl Machine {
     /// The record does not hold the old primary's own source, query results, data loss on replicas, which channels and
     /// filters belong to the cluster, or the fact that commits hang.
     #[must_use]
-    pub fn tells_all(&self) -> bool {
+    pub fn record_suffices_for_job(&self) -> bool {
         let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|probe| probe.facts.decide());
         let has_foreign_setup = |probe: &Observation| !probe.outside.channels.is_empty() || !probe.filters().is_empty();
         if self
@@ -95,7 +95,7 @@ impl Machine {
 
     /// Sets whether an action that this process started before the recovery is still running on a server. The handoff
     /// waits for it.
-    pub fn bar_leaving(&mut self, barred: bool) {
+    pub fn block_handoff(&mut self, barred: bool) {
         self.handoff.barred = barred;
     }
 
@@ -158,7 +158,7 @@ impl Machine {
     /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
     /// state.
     #[must_use]
-    pub fn may_be_left(&self) -> bool {
+    pub fn may_be_handed_off(&self) -> bool {
         self.stage == Stage::Handoff && self.handoff.write_sent()
     }
 
@@ -189,7 +189,7 @@ mod tests {
         time::Mono,
     };
 
-    fn tells_all(within: Within, change: impl FnOnce(&mut Cluster)) -> bool {
+    fn record_suffices_for_job(within: Within, change: impl FnOnce(&mut Cluster)) -> bool {
         let mut cluster = Cluster::primary_and_replicas(2);
         change(&mut cluster);
         cluster.look();
@@ -197,21 +197,21 @@ mod tests {
         let mut policy = policy();
         policy.promotion.within = within;
         let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
-        Machine::new(&cluster.look(), &policy, cause, Epoch(7), "a", Mono(0)).tells_all()
+        Machine::new(&cluster.look(), &policy, cause, Epoch(7), "a", Mono(0)).record_suffices_for_job()
     }
 
     #[test]
     fn leader_keeps_the_choice_if_the_record_lacks_facts_a_job_needs() {
-        assert!(tells_all(Within::Zone, |_| {}));
-        assert!(!tells_all(Within::Anywhere, |cluster| {
+        assert!(record_suffices_for_job(Within::Zone, |_| {}));
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
             cluster.follow("p", "r1");
         }));
         let place = |cluster: &mut Cluster| cluster.server("p").observation.facts.zone = Some("a".to_owned());
-        assert!(tells_all(Within::Anywhere, place) && !tells_all(Within::Zone, place));
-        assert!(!tells_all(Within::Anywhere, |cluster| {
+        assert!(record_suffices_for_job(Within::Anywhere, place) && !record_suffices_for_job(Within::Zone, place));
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
             cluster.server("r1").observation.facts.promotion_rule = Some("must_not".to_owned());
         }));
-        assert!(!tells_all(Within::Anywhere, |cluster| {
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
             let gaps: Vec<_> = (1..40_000).step_by(2).map(|number: u32| number.to_string()).collect();
             let set: GtidSet = format!("{}:{}", uuid(1), gaps.join(":")).parse().unwrap();
             cluster.server("p").observation.executed = set;

@@ -237,7 +237,7 @@ impl Machine {
 
     /// Emits every effect that is possible in the current state.
     fn advance(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        if self.persisted.retry_at.is_some_and(|at| gate.now >= at) && !self.may_be_left() {
+        if self.persisted.retry_at.is_some_and(|at| gate.now >= at) && !self.may_be_handed_off() {
             self.persisted.retry_at = None;
             effects.push(Effect::Save);
         }

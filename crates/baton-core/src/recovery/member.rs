@@ -6,7 +6,7 @@ use crate::{
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
     semi_sync::ackers,
-    snapshot::{Snapshot, forgot::Forgot},
+    snapshot::{Snapshot, forgot::LostTransactions},
     step::Action,
     time::Mono,
 };
@@ -30,7 +30,7 @@ pub(super) struct Member {
     /// Semi-sync replicas of this replica.
     pub(super) downstream: BTreeSet<ServerAddr>,
     /// Set if the replica may have lost transactions that it once had.
-    pub(super) forgot: Option<Forgot>,
+    pub(super) forgot: Option<LostTransactions>,
     /// The replica is under maintenance and was already stopped. It stays stopped unless the new primary needs its
     /// ACKs.
     pub(super) in_maintenance: bool,

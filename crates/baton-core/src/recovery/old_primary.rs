@@ -72,7 +72,7 @@ impl Machine {
     /// Checks whether a probe of the old primary is stale: it started before the fence, or a switchover's write block,
     /// was confirmed.
     fn predates_fence(&self, probe: &Observation) -> bool {
-        let closed = self.old.fenced || self.record.cause.hands_over();
+        let closed = self.old.fenced || self.record.cause.is_switchover();
         let fenced_at = self.forced.as_ref().and_then(|forced| forced.fenced_at).filter(|_| closed);
         fenced_at.is_some_and(|fenced_at| probe.at.0.saturating_sub(probe.took_ms) <= fenced_at.0)
     }
@@ -113,7 +113,7 @@ impl Machine {
         if *action == Action::BlockWrites {
             self.on_writes_blocked(gate, result.as_ref().map(|probe| probe.executed.clone()));
         }
-        if self.record.cause.hands_over() && result.as_ref().is_err_and(ActionError::found_no_process) {
+        if self.record.cause.is_switchover() && result.as_ref().is_err_and(ActionError::found_no_process) {
             self.presume_dead();
         }
         let error = result.as_ref().err().map(ToString::to_string);

@@ -118,7 +118,7 @@ impl Machine {
     /// booted with replication stopped, so that it neither applies nor sends ACKs. Only replicas in the persisted
     /// membership may send ACKs.
     pub(super) fn next_restart_action(&self, addr: &ServerAddr) -> Option<(Action, u64)> {
-        let probe = self.members.get(addr)?.probe.as_ref().filter(|_| self.policy.rests(addr).is_none())?;
+        let probe = self.members.get(addr)?.probe.as_ref().filter(|_| self.policy.exclusion_reason(addr).is_none())?;
         // Do not start a receiver that points at another server. That may be a replaced primary, which only this
         // stopped receiver keeps from confirming commits.
         if probe
@@ -202,7 +202,7 @@ impl Machine {
         let silent = reopen.silent_since.is_some_and(|since| gate.now.since_ms(since) >= SILENCE_MS);
         let silent = silent && self.forced.is_none() && !self.record.cause.reopens();
         let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
-        let died = dead && (self.forced.is_none() || self.record.cause.hands_over());
+        let died = dead && (self.forced.is_none() || self.record.cause.is_switchover());
         if gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS || died {
             let error = reopen.error.unwrap_or_else(|| "no response".to_owned());
             let left = format!(

@@ -13,7 +13,7 @@ use super::{
     old_primary::PROBE_AGE_MAX_MS,
 };
 use crate::{
-    candidate::{Ballot, Chosen, Decision, NoCandidate, decide_acked},
+    candidate::{Chosen, Decision, NoCandidate, SelectionInput, decide_acked},
     gtid::GtidSet,
     id::ServerAddr,
     observation::Observation,
@@ -78,7 +78,7 @@ impl Machine {
             (trial.record.new_primary, trial.record.promoted_set) = (server, set);
             trial.commits_would_hang()
         };
-        let ballot = Ballot {
+        let ballot = SelectionInput {
             old_primary: &self.record.old_primary,
             old_uuid: known_uuid.or(old.map(|probe| probe.identity.uuid.as_str())),
             old,
@@ -125,7 +125,11 @@ impl Machine {
     /// No server can catch up from a filtered replica, because it lacks the rows that its filters dropped. If it sends
     /// no semi-sync ACKs, and the stopped semi-sync replicas have every confirmed commit, its additional transactions
     /// were never confirmed. It then counts as a replica that does not respond.
-    pub(super) fn run_ballot(&self, ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
+    pub(super) fn run_ballot(
+        &self,
+        ballot: &SelectionInput<'_>,
+        mut hangs: impl FnMut(&Chosen) -> bool,
+    ) -> (Decision, bool) {
         let first = decide_acked(ballot, &mut hangs);
         // A replica that lost its relay log counts toward the quorum if another replica has what it lost. That could be
         // the filtered replica, so require that none lost data.
@@ -143,7 +147,7 @@ impl Machine {
         let (ignored, replicas): (BTreeMap<_, _>, _) = ballot.replicas.clone().into_iter().partition(ignorable);
         let mut absent = ballot.absent.clone();
         absent.extend(ignored.into_keys().map(|addr| (addr, FILTERED_REASON.to_owned())));
-        let second = decide_acked(&Ballot { replicas: &replicas, absent: &absent, ..*ballot }, hangs);
+        let second = decide_acked(&SelectionInput { replicas: &replicas, absent: &absent, ..*ballot }, hangs);
         if second.0.outcome.is_ok() { second } else { first }
     }
 
@@ -155,7 +159,7 @@ impl Machine {
     fn required_candidate(&self, gate: Gate) -> Option<&ServerAddr> {
         let wanted = self.record.candidate.as_ref()?;
         let forward = || {
-            if self.record.cause.hands_over() {
+            if self.record.cause.is_switchover() {
                 self.past_point_of_no_return()
             } else {
                 !self.chosen_servers_unwritten()

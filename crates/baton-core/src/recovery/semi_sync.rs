@@ -65,7 +65,7 @@ impl Machine {
             return BTreeSet::new();
         };
         let may = |(addr, member): &(&ServerAddr, &Member)| {
-            *addr != new_primary && self.policy.rests(addr).is_none() && self.can_follow(addr, member)
+            *addr != new_primary && self.policy.exclusion_reason(addr).is_none() && self.can_follow(addr, member)
         };
         let may: BTreeMap<_, _> =
             self.members.iter().filter(may).filter_map(|(addr, member)| Some((addr, member.probe.as_ref()?))).collect();

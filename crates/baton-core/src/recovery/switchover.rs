@@ -42,7 +42,7 @@ impl Machine {
         let Some(forced) = self.forced.as_mut().filter(|forced| !forced.dead && forced.before.is_some()) else {
             return false;
         };
-        if !self.record.cause.hands_over() || self.old.down || self.old.fenced {
+        if !self.record.cause.is_switchover() || self.old.down || self.old.fenced {
             return false;
         }
         forced.write_stop = WriteStop::Preparing;
@@ -196,7 +196,8 @@ impl Machine {
         let (replica, source) = (member.probe.as_ref()?, self.members.get(next)?.probe.as_ref()?);
         let [channel] = &replica.channels[..] else { return None };
         let runs = channel.receiver == Receiver::Running && channel.applier_running && channel.auto_position;
-        let acks = addr != next && self.durability.ackers.contains(addr) && self.policy.rests(addr).is_none();
+        let acks =
+            addr != next && self.durability.ackers.contains(addr) && self.policy.exclusion_reason(addr).is_none();
         // With a zone requirement, the semi-sync replicas can be selected only after the new primary is chosen.
         let zoned = self.policy.semi_sync.is_some_and(|spec| spec.zones > 1);
         let live = runs && replica.identity.version.can_repoint_receiver_alone() && member.failures == 0;
@@ -223,7 +224,7 @@ impl Machine {
     /// Checks whether the old primary of a switchover may still be writable. Clients stay routed to it until writes are
     /// blocked.
     pub(super) fn old_may_accept_writes(&self) -> bool {
-        self.forced.as_ref().is_some_and(Forced::old_may_accept_writes) && self.record.cause.hands_over()
+        self.forced.as_ref().is_some_and(Forced::old_may_accept_writes) && self.record.cause.is_switchover()
     }
 
     /// Checks whether to postpone fencing the read-only old primary directly, because stopping the receivers may soon
@@ -239,7 +240,7 @@ impl Machine {
         let blocked =
             self.forced.as_ref().is_some_and(|forced| forced.blocked_since.is_some() && forced.error.is_none());
         let copied = self.durability.lossless && self.durability.wait_count > 0;
-        self.record.cause.hands_over() && copied && blocked && self.old.writable.is_none()
+        self.record.cause.is_switchover() && copied && blocked && self.old.writable.is_none()
     }
 
     /// Handles the result of blocking writes on the old primary.
@@ -257,11 +258,11 @@ impl Machine {
 
     /// Records that probes show the primary to be dead during a switchover, or while it is being made writable again.
     /// The recovery stops waiting for it.
-    pub fn lose_primary(&mut self) {
+    pub fn note_primary_dead(&mut self) {
         if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| self.forced.is_none()) {
             reopen.gone = true;
         }
-        if self.record.cause.hands_over() && self.forced.as_ref().is_some_and(|forced| !forced.dead) {
+        if self.record.cause.is_switchover() && self.forced.as_ref().is_some_and(|forced| !forced.dead) {
             self.presume_dead();
         }
     }

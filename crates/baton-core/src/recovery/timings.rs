@@ -40,13 +40,13 @@ mod tests {
     use super::*;
     use crate::{
         id::Epoch,
-        recovery::{Cause, Part},
+        recovery::{Cause, FailedRole},
     };
 
     #[test]
     fn elapsed_time_includes_the_gap_between_executors() {
         let cause = Cause { analysis: String::new(), server: "db-1:3306".parse().unwrap(), reason: String::new() };
-        let mut recovery = Recovery::intent(Part::Primary, Epoch(7), "a", cause);
+        let mut recovery = Recovery::intent(FailedRole::Primary, Epoch(7), "a", cause);
         assert_eq!(recovery.elapsed_ms(9_000), 0);
         recovery.timings = Timings { detected: Some(200), recorded: Some(230), ..Timings::default() };
         recovery.began_ms = Some(1_000);

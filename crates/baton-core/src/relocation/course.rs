@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Fate, Plan, Tried, plan};
 use crate::{
     analysis::Analysis,
-    hook::{self, Wanted},
-    housekeeping::Duty,
+    hook::{self, HookSpec},
+    housekeeping::PlannedAction,
     id::{Epoch, ServerAddr},
     observation::{Channel, Receiver},
     policy::Policy,
-    recovery::{Cause, Evidence, Outcome, Part, Phase, Recovery, StepRecord, Timings, Verdict},
+    recovery::{Cause, Evidence, FailedRole, Outcome, Phase, Recovery, StepRecord, Timings, Verdict},
     snapshot::Snapshot,
     step::{Action, ActionError},
     time::Mono,
@@ -35,7 +35,7 @@ const NAMED_MAX: usize = 8;
 
 /// The state of one running relocation.
 #[derive(Debug, Clone)]
-pub struct Course {
+pub struct RelocationRun {
     record: Recovery,
     first_sign: Mono,
     since: Mono,
@@ -54,7 +54,7 @@ pub struct Course {
 
 /// The inputs for starting a relocation.
 #[derive(Debug)]
-pub struct Beginning<'a> {
+pub struct RelocationStart<'a> {
     /// Name of the `MysqlFailover` record.
     pub record: String,
     /// The current epoch.
@@ -68,14 +68,14 @@ pub struct Beginning<'a> {
     /// Time of the first sign of the failure.
     pub first_sign: Mono,
     /// The hooks from the spec.
-    pub hooks: &'a [Wanted],
+    pub hooks: &'a [HookSpec],
 }
 
-impl Course {
+impl RelocationRun {
     /// Creates a relocation at `now`. It plans no action until its record is persisted.
     #[must_use]
-    pub fn new(now: Mono, snapshot: &Snapshot, plan: Plan, beginning: Beginning<'_>) -> Self {
-        let Beginning { record, epoch, executor, analysis, evidence, first_sign, hooks } = beginning;
+    pub fn new(now: Mono, snapshot: &Snapshot, plan: Plan, beginning: RelocationStart<'_>) -> Self {
+        let RelocationStart { record, epoch, executor, analysis, evidence, first_sign, hooks } = beginning;
         let lost = analysis.server.clone();
         let cause = Cause { analysis: analysis.code.name().to_owned(), server: lost.clone(), reason: String::new() };
         let record = Recovery {
@@ -85,8 +85,8 @@ impl Course {
             candidates: plan.candidates,
             old_primary_uuid: snapshot.last(&lost).map(|seen| seen.identity.uuid.clone()),
             timings: Timings { detected: Some(now.since_ms(first_sign)), ..Timings::default() },
-            hooks: hook::plan(hooks, Part::IntermediatePrimary, &cause),
-            ..Recovery::intent(Part::IntermediatePrimary, epoch, executor, cause)
+            hooks: hook::plan(hooks, FailedRole::IntermediatePrimary, &cause),
+            ..Recovery::intent(FailedRole::IntermediatePrimary, epoch, executor, cause)
         };
         Self::build(record, first_sign, now)
     }
@@ -140,7 +140,13 @@ impl Course {
     }
 
     /// Returns the actions that are due. `called_for` is whether the server is still diagnosed as failed.
-    pub fn pass(&mut self, snapshot: &Snapshot, topology: &Topology, policy: &Policy, called_for: bool) -> Vec<Duty> {
+    pub fn pass(
+        &mut self,
+        snapshot: &Snapshot,
+        topology: &Topology,
+        policy: &Policy,
+        called_for: bool,
+    ) -> Vec<PlannedAction> {
         if self.finished() || self.record.phase == Phase::Pending {
             return Vec::new();
         }
@@ -164,7 +170,7 @@ impl Course {
         }
         let may = |addr: &ServerAddr| (called_for || self.tried.astray.contains(addr)) && !self.waiting.contains(addr);
         let due = plan.due.into_iter().filter(|(addr, ..)| may(addr) && !self.in_flight.contains_key(addr));
-        due.map(|(server, action, reason)| Duty { server, action, reason }).collect()
+        due.map(|(server, action, reason)| PlannedAction { server, action, reason }).collect()
     }
 
     /// Records the start of an action that [`Self::pass`] returned.
@@ -277,3 +283,7 @@ fn not_moved_message(left: &[(&ServerAddr, &Fate)]) -> String {
         (false, more) => format!("replicas not moved: {}, and {more} more", named.join(", ")),
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{RelocationRun as Course, RelocationStart as Beginning};

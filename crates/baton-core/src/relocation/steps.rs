@@ -38,7 +38,7 @@ pub fn toward(seen: &Observation, source: &ServerAddr) -> Result<(Action, &'stat
 /// Makes a repoint disable replica-side semi-sync if Baton manages semi-sync. A moved replica must not send ACKs before
 /// it is in the persisted membership.
 #[must_use]
-pub fn silenced(action: Action, policy: &Policy) -> Action {
+pub fn without_acks(action: Action, policy: &Policy) -> Action {
     match action {
         Action::Repoint { source, .. } if policy.semi_sync.is_some() => {
             Action::Repoint { source, semi_sync: Some(false) }

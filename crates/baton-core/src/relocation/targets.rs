@@ -61,7 +61,7 @@ impl<'a> Context<'a> {
         let state = self.snapshot.servers.get(addr)?;
         let Some(seen) = state.answering() else { return Some("the server does not respond".to_owned()) };
         let reason = match () {
-            () if let Some(reason) = self.policy.rests(addr) => reason,
+            () if let Some(reason) = self.policy.exclusion_reason(addr) => reason,
             () if seen.refuses_new.is_some() => "the server does not accept new connections",
             () if !seen.settings.log_bin => "binary logging is disabled (log_bin=OFF)",
             () if seen.settings.gtid_mode != GtidMode::On => "GTIDs are not enabled (gtid_mode is not ON)",

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{housekeeping::Duty, id::ServerAddr, time::Mono};
+use crate::{housekeeping::PlannedAction, id::ServerAddr, time::Mono};
 
 /// Minimum duration of a problem before the first repair, in milliseconds. A user may be working on the server.
 const FIRST_DELAY_MS: u64 = 10_000;
@@ -31,7 +31,7 @@ pub struct Attempts {
 
 impl Attempts {
     /// Returns those of the `due` repairs that may be attempted at `now`.
-    pub fn allowed(&mut self, now: Mono, due: Vec<Duty>) -> Vec<Duty> {
+    pub fn allowed(&mut self, now: Mono, due: Vec<PlannedAction>) -> Vec<PlannedAction> {
         for (addr, tried) in &mut self.servers {
             if !due.iter().any(|duty| duty.server == *addr) {
                 tried.since = None;
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn attempts_are_limited_and_back_off() {
-        let duty = || vec![Duty { server: addr("r1"), action: Action::StartReceiver, reason: "a test" }];
+        let duty = || vec![PlannedAction { server: addr("r1"), action: Action::StartReceiver, reason: "a test" }];
         let mut attempts = Attempts::default();
         let mut tried_at = Vec::new();
         for second in 0..2000 {

@@ -82,7 +82,7 @@ fn invalid_request_is_refused_with_the_reason() {
 #[test]
 fn a_switchover_from_a_primary_that_was_replaced_meanwhile_is_refused() {
     let mut cluster = Cluster::primary_and_replicas(2);
-    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
+    let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
     let switchover = |server| Request { switchover: Some(options), ..request(server, None) };
     assert_eq!(refused(decide(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is no longer the primary");
     let due = |answer| matches!(answer, Answer::SwitchOver(checked) if checked.servers().is_some());
@@ -94,7 +94,7 @@ fn switchover_waits_for_its_target_to_be_repointed_except_in_a_dry_run() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("below");
     cluster.follow("below", "r1");
-    let options = |dry_run| Wish { dry_run, max_block_ms: 3000, patience_ms: 3000 };
+    let options = |dry_run| SwitchoverOptions { dry_run, max_block_ms: 3000, patience_ms: 3000 };
     let [dry, real] =
         [true, false].map(|dry_run| Request { switchover: Some(options(dry_run)), ..request(None, Some("below")) });
     let moves = |cluster: &mut Cluster, request: &Request| to_move(request, &cluster.look(), &policy()).cloned();

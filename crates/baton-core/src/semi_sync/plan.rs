@@ -19,7 +19,7 @@ use crate::{
     policy::{Mode, Policy},
     rules::{Rule, holds},
     snapshot::{Reach, Snapshot},
-    step::{Action, Duty},
+    step::{Action, PlannedAction},
     version::Flavor,
 };
 
@@ -34,7 +34,7 @@ pub struct Plan {
     /// Membership to persist in place of the current one.
     pub record: Option<Membership>,
     /// Actions to run, at most one per server.
-    pub duties: Vec<Duty>,
+    pub duties: Vec<PlannedAction>,
 }
 
 /// Computes the plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is not
@@ -51,12 +51,13 @@ pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     }
     let (wanted, to_write) = (&choice.ackers, record(&cx, &choice.ackers));
     let written = cx.recorded().filter(|known| **known == to_write);
-    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none();
+    let allowed = |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none();
     let replicas = cx.answering().filter_map(|(addr, seen)| replica(&cx, wanted, addr, seen));
     let mut duties: Vec<_> = replicas.chain(source(&cx, wanted)).filter(allowed).collect();
     let persisted = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
-    let begins =
-        |duty: &Duty| matches!(duty.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. });
+    let begins = |duty: &PlannedAction| {
+        matches!(duty.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. })
+    };
     let waits = !persisted && duties.iter().any(begins);
     if !persisted {
         duties.retain(|duty| !begins(duty));
@@ -140,8 +141,13 @@ fn acks(cx: &Context<'_>, known: Option<&Membership>) -> u32 {
     }
 }
 
-fn replica(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, seen: &Observation) -> Option<Duty> {
-    let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
+fn replica(
+    cx: &Context<'_>,
+    wanted: &BTreeSet<ServerAddr>,
+    addr: &ServerAddr,
+    seen: &Observation,
+) -> Option<PlannedAction> {
+    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     let enabled = seen.semi_sync.replica_enabled;
     if source_side_on(seen) && !seen.settings.writable() {
         return duty(
@@ -192,15 +198,15 @@ fn runs(seen: &Observation) -> bool {
     seen.channels.iter().any(|channel| channel.receiver == Receiver::Running)
 }
 
-fn load(addr: &ServerAddr) -> Option<Duty> {
+fn load(addr: &ServerAddr) -> Option<PlannedAction> {
     let reason = "the semi-sync plugins are not loaded";
-    Some(Duty { server: addr.clone(), action: Action::LoadSemiSync, reason })
+    Some(PlannedAction { server: addr.clone(), action: Action::LoadSemiSync, reason })
 }
 
 /// Returns the action needed on the primary, if any.
-fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
+fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedAction> {
     let semi_sync = &cx.seen.semi_sync;
-    let duty = |action, reason| Some(Duty { server: cx.primary.clone(), action, reason });
+    let duty = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });
     let Some(found) = &semi_sync.source else { return load(cx.primary) };
     let acks = cx.spec.acks;
     let ready = cx.enough(cx.attached(wanted));

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use super::{ackers::Choice, scene::Context};
 use crate::{
     durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, reason::Reason,
-    snapshot::Snapshot, status::Answer, wording::counted,
+    snapshot::Snapshot, status::ConditionValue, wording::counted,
 };
 
 /// Reports whether the semi-sync settings in the spec are in force. Returns `None` if Baton does not manage semi-sync
 /// or the primary is unreachable.
 #[must_use]
-pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
+pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<ConditionValue> {
     let cx = Context::of(snapshot, policy)?;
     let choice = cx.choice();
-    let not = |(reason, message): (&'static str, String)| Answer::new(Some(false), reason, message);
+    let not = |(reason, message): (&'static str, String)| ConditionValue::new(Some(false), reason, message);
     let violation = hopeless(&choice)
         .or_else(|| plugins(&cx, &choice.ackers))
         .or_else(|| settings(&cx))
@@ -119,7 +119,7 @@ fn strays(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
             ),
         ));
     }
-    let unknown = Durability::strangers(cx.snapshot, cx.primary);
+    let unknown = Durability::unknown_replicas_to_report(cx.snapshot, cx.primary);
     // An unknown replica may be a member of the cluster that discovery has not found yet.
     (unknown > 0).then(|| {
         (
@@ -133,12 +133,12 @@ fn strays(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
     })
 }
 
-fn holds(cx: &Context<'_>) -> Answer {
+fn holds(cx: &Context<'_>) -> ConditionValue {
     let acks = cx.spec.acks;
     let zones = match cx.spec.zones {
         0 | 1 => String::new(),
         zones => format!(", in {zones} zones including the primary's"),
     };
     let message = format!("every confirmed write is on the primary and at least {}{zones}", counted(acks, "replica"));
-    Answer::new(Some(true), "SemiSync", message)
+    ConditionValue::new(Some(true), "SemiSync", message)
 }

@@ -24,7 +24,7 @@ const MOMENT_MS: u64 = 1000;
 
 /// A detected loss of transactions, and the GTID set that makes up for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Forgot {
+pub struct LostTransactions {
     /// Time of the probe that showed the loss.
     pub since: Mono,
     /// Whether the server sent, or may have sent, semi-sync ACKs.
@@ -73,7 +73,7 @@ fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
     restarted || !now.total().contains(&unapplied) || now.total().is_empty() && !before.total().is_empty()
 }
 
-impl Forgot {
+impl LostTransactions {
     /// Updates the loss state with a new probe of the server.
     #[must_use]
     pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, returned: bool) -> Option<Self> {
@@ -83,7 +83,7 @@ impl Forgot {
             let was = old.and_then(|old| old.was).or_else(|| before.map(|before| before.identity.uuid.clone()));
             return Some(Self { since: now.at, acked, owed: None, was });
         }
-        old.filter(|forgot| !forgot.made_good(&now.total()))
+        old.filter(|forgot| !forgot.is_covered_by(&now.total()))
     }
 
     /// Sets the GTID set that makes up for the loss (`owed`) from a probe of the primary.
@@ -101,7 +101,7 @@ impl Forgot {
 
     /// Returns whether `all` contains every transaction that the server may have acknowledged and lost.
     #[must_use]
-    pub fn made_good(&self, all: &GtidSet) -> bool {
+    pub fn is_covered_by(&self, all: &GtidSet) -> bool {
         self.owed.as_ref().is_some_and(|owed| all.contains(owed))
     }
 }
@@ -132,15 +132,19 @@ impl Snapshot {
         let unknown_uuid = !self.ledger.uuids().any(|(_, known)| known == uuid);
         let was = self.ledger.uuids().find(|(member, _)| unknown_uuid && *member == addr).map(|(_, uuid)| uuid.clone());
         if let Some(state) = self.servers.get_mut(addr).filter(|_| was.is_some()) {
-            state.forgot.get_or_insert(Forgot { since, acked: false, owed: None, was });
+            state.forgot.get_or_insert(LostTransactions { since, acked: false, owed: None, was });
         }
     }
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::LostTransactions as Forgot;
+
 #[cfg(test)]
 mod tests {
     use crate::{
-        durability::vouching,
+        durability::trusted_replicas,
         membership::Membership,
         observation::{FailureKind, Observation, Receiver},
         testing::snapshot::{Cluster, addr, uuid},
@@ -190,12 +194,12 @@ mod tests {
         cluster.look();
         assert!(forgot(&cluster, "r1"));
         cluster.look();
-        assert!(!vouching(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1")));
+        assert!(!trusted_replicas(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1")));
         // An empty server does count if no server has any transaction.
         shows(&mut cluster, "p", "");
         cluster.snapshot.servers.values_mut().for_each(|state| *state = Default::default());
         let snapshot = cluster.look();
-        assert_eq!(vouching(&snapshot, [&addr("r1")]), [&addr("r1")]);
+        assert_eq!(trusted_replicas(&snapshot, [&addr("r1")]), [&addr("r1")]);
         cluster.look();
         shows(&mut cluster, "p", "1");
         shows(&mut cluster, "r1", "1");
@@ -256,7 +260,7 @@ mod tests {
                 cluster.advance(10);
                 cluster.look_at("p");
             }
-            vouching(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1"))
+            trusted_replicas(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1"))
         };
         assert!(!is_trusted([("r1", 7), ("r2", 3)], false));
         assert!(

@@ -15,7 +15,7 @@ use crate::{
 
 /// The history of one channel's contact with its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Hearing {
+pub struct SourceContact {
     /// Time of the latest probe that showed a sign of the source: a heartbeat, a transaction, a new connection, or an
     /// error that only a running source can send.
     pub heard_at: Option<Mono>,
@@ -30,7 +30,7 @@ pub struct Hearing {
     pub trying_since: Option<Mono>,
 }
 
-impl Hearing {
+impl SourceContact {
     /// Returns the state of every channel in the observation `now`. `known` is the state as of the observation `last`.
     #[must_use]
     pub fn all(
@@ -110,6 +110,10 @@ pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> 
     channel.receiver == Receiver::Connecting && cannot && at.since_ms(since) >= retry_ms
 }
 
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SourceContact as Hearing;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,11 +123,11 @@ mod tests {
     fn reconnect_is_recorded_if_the_receiver_was_probed_mid_restart() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let mut channel = cluster.server("r1").observation.channels[0].clone();
-        let mut known = Hearing::fold(None, &channel, Mono(0));
+        let mut known = SourceContact::fold(None, &channel, Mono(0));
         for (at, receiver) in [(10, Receiver::Stopped), (20, Receiver::Connecting), (30, Receiver::Connecting)] {
             let before = channel.clone();
             channel.receiver = receiver;
-            known = Hearing::fold(Some((Mono(at - 10), &before, known)), &channel, Mono(at));
+            known = SourceContact::fold(Some((Mono(at - 10), &before, known)), &channel, Mono(at));
         }
         assert_eq!(known.left_at, Some(Mono(20)));
     }

@@ -6,7 +6,7 @@ use super::ServerState;
 impl ServerState {
     /// Merges this state from the server's old address with `here`, the newer state from its new address.
     #[must_use]
-    pub fn made_anew(mut self, here: Self) -> Self {
+    pub fn merge_recreated(mut self, here: Self) -> Self {
         // The pod was recreated, so count it as having been down even if no probe failed.
         (self.named, self.failure, self.mute_looks) = (here.named, None, self.mute_looks.max(1));
         let seen = here.last.map(|seen| Ok(Box::new(seen)));
@@ -38,7 +38,7 @@ mod tests {
         *cluster.add("new") = same;
         let mut snapshot = cluster.look();
         let [old, new] = ["p", "new"].map(|name| snapshot.servers.remove(&addr(name)).unwrap());
-        let joined = old.made_anew(new);
+        let joined = old.merge_recreated(new);
         assert!(joined.answering().is_some() && joined.forgot.is_some(), "{joined:?}");
         snapshot.servers.insert(addr("new"), joined);
         assert_eq!(Durability::found(&snapshot, &addr("new")).wait_count, 1);

@@ -2,12 +2,12 @@
 
 use crate::{
     id::{Epoch, ServerAddr},
-    recovery::{Cause, Part, Recovery},
+    recovery::{Cause, FailedRole, Recovery},
 };
 
 /// Returns the initial record of a failover for a dead primary, with no steps and no other details.
 #[must_use]
 pub fn recovery(epoch: u64, executor: &str, old_primary: &ServerAddr) -> Recovery {
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: old_primary.clone(), reason: String::new() };
-    Recovery { record: format!("shop-{epoch}"), ..Recovery::intent(Part::Primary, Epoch(epoch), executor, cause) }
+    Recovery { record: format!("shop-{epoch}"), ..Recovery::intent(FailedRole::Primary, Epoch(epoch), executor, cause) }
 }

@@ -78,7 +78,7 @@ fn gone_replica_is_not_awaited_if_data_loss_is_accepted() {
         assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
         assert!(machine.record().message.starts_with("blocked: 1 of the 2 replicas"), "{:?}", machine.record());
         policy.failover.data_loss = accepts.then_some(DataLoss::Accept);
-        assert!(machine.give_up_on(&[addr(2)], &world.snapshot(), &policy));
+        assert!(machine.declare_gone(&[addr(2)], &world.snapshot(), &policy));
         assert_eq!(world.run(&mut machine, 8000, |_| 0), accepts, "{:?}\n{}", machine.record(), world.log.join("\n"));
         let record = machine.record();
         assert_eq!(record.phase == Phase::Succeeded, accepts, "{record:?}");
@@ -223,7 +223,7 @@ fn every_replica_is_awaited_if_all_semi_sync_replicas_are_gone() {
     let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a fire".to_owned() };
     let mut machine = Machine::new(&world.snapshot(), &policy, cause, Epoch(7), "a", world.now);
     machine.presume_dead();
-    assert!(machine.give_up_on(&[addr(0), addr(1)], &world.snapshot(), &policy));
+    assert!(machine.declare_gone(&[addr(0), addr(1)], &world.snapshot(), &policy));
     run_with_slow_replica(&mut world, &mut machine, 3);
     let record = machine.record();
     let made = (record.phase, &record.new_primary);

@@ -105,8 +105,8 @@ impl Chaos {
     /// Randomly gives the leader a Job for the whole recovery, a Job for its completion, or no Job.
     fn assign_job(&mut self) {
         match self.pick(4) {
-            0 => self.leader.machine.leave_to("job".to_owned(), When::AtOnce),
-            1 => self.leader.machine.leave_to("job".to_owned(), When::Writable),
+            0 => self.leader.machine.hand_off_to("job".to_owned(), When::AtOnce),
+            1 => self.leader.machine.hand_off_to("job".to_owned(), When::Writable),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 use baton_core::{
     id::Epoch,
     recovery::{Cause, Loss, Phase, Recovery, machine::Machine},
-    snapshot::forgot::Forgot,
+    snapshot::forgot::LostTransactions,
 };
 
 use super::fleet::{Server, World, addr, policy, trx};
@@ -42,7 +42,7 @@ fn filtered_replica_counts_when_it_alone_has_what_a_semi_sync_replica_lost() {
     let mut world = world(true);
     world.confirmed = trx(0, 10);
     let mut snapshot = world.snapshot();
-    let lost = Forgot { since: snapshot.at, acked: true, owed: Some(trx(0, 10)), was: None };
+    let lost = LostTransactions { since: snapshot.at, acked: true, owed: Some(trx(0, 10)), was: None };
     snapshot.servers.get_mut(&addr(1)).unwrap().forgot = Some(lost);
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr(0), reason: String::new() };
     let machine = Machine::new(&snapshot, &policy(4), cause, Epoch(7), "a", world.now);

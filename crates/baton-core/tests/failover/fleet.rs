@@ -336,7 +336,7 @@ impl World {
     pub fn probe_old(&self, machine: &Machine) -> Option<Observation> {
         let old = self.servers.get(&machine.record().old_primary).filter(|old| old.alive && !old.cut)?;
         let cause = &machine.record().cause;
-        let shown = cause.is_forced() || cause.hands_over() || !old.writable();
+        let shown = cause.is_forced() || cause.is_switchover() || !old.writable();
         shown.then(|| old.observe(self.now, 0, self.wait_count, false))
     }
 

@@ -245,7 +245,7 @@ fn job_presumes_the_old_primary_dead_until_it_responds() {
     for back in [false, true] {
         let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
         let mut leader = force(&world, &policy, None, true);
-        leader.leave_to("job".to_owned(), When::AtOnce);
+        leader.hand_off_to("job".to_owned(), When::AtOnce);
         world.drive(&mut leader, 100, |_| Delivery::Succeeds);
         assert!(leader.left(), "{}", world.log.join("\n"));
         (world.sends, world.servers.get_mut(&addr(0)).unwrap().alive) = (back, back);

@@ -19,7 +19,7 @@ fn world() -> World {
 fn run_leader(world: &mut World, when: When, delivery: impl FnMut(&str) -> Delivery) -> Machine {
     let mut delivery = delivery;
     let mut machine = world.machine(&policy(4));
-    machine.leave_to("shop-7-failover".to_owned(), when);
+    machine.hand_off_to("shop-7-failover".to_owned(), when);
     world.drive(&mut machine, 600, |effect| delivery(&format!("{effect:?}")));
     machine
 }
@@ -89,7 +89,7 @@ fn job_uses_the_old_primary_set_from_the_record() {
         let mut policy = policy(3);
         policy.failover.data_loss = Some(choice);
         let mut leader = world.machine(&policy);
-        leader.leave_to("shop-7-failover".to_owned(), When::AtOnce);
+        leader.hand_off_to("shop-7-failover".to_owned(), When::AtOnce);
         world.drive(&mut leader, 100, |_| Delivery::Succeeds);
         assert!(leader.left(), "{}", world.log.join("\n"));
         let mut job = world.resume_as_job(&policy);
@@ -104,7 +104,7 @@ fn job_uses_the_old_primary_set_from_the_record() {
 fn leader_does_not_fence_while_the_handoff_outcome_is_unknown() {
     let mut world = world();
     let mut machine = world.machine(&policy(4));
-    machine.leave_to("shop-7-failover".to_owned(), When::Writable);
+    machine.hand_off_to("shop-7-failover".to_owned(), When::Writable);
     world.drive(
         &mut machine,
         600,

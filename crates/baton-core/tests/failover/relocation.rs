@@ -15,7 +15,7 @@ use baton_core::{
     recovery::{Phase, Recovery},
     relocation::{
         Tried,
-        course::{Beginning, Course},
+        course::{RelocationRun, RelocationStart},
         obstacle, plan,
     },
     snapshot::Snapshot,
@@ -209,13 +209,13 @@ impl World {
             .movable()
     }
 
-    fn begin(&mut self) -> Option<Course> {
+    fn begin(&mut self) -> Option<RelocationRun> {
         let snapshot = self.look();
         let plan = plan(&snapshot, &Topology::of(&snapshot), &self.policy, &self.lost, &Tried::default());
         if plan.movable().is_empty() {
             return None;
         }
-        let beginning = Beginning {
+        let beginning = RelocationStart {
             record: "shop-relocation-1".to_owned(),
             epoch: Epoch(7),
             executor: "a",
@@ -224,23 +224,23 @@ impl World {
             first_sign: snapshot.at,
             hooks: &[],
         };
-        let mut course = Course::new(snapshot.at, &snapshot, plan, beginning);
+        let mut course = RelocationRun::new(snapshot.at, &snapshot, plan, beginning);
         self.journal = Some(course.record().clone());
         course.recorded(snapshot.at);
         Some(course)
     }
 
     /// Resumes the recovery with a new executor.
-    fn resume(&mut self) -> Course {
+    fn resume(&mut self) -> RelocationRun {
         let at = self.look().at;
-        let mut course = Course::resume(self.journal.clone().unwrap(), at, 0);
+        let mut course = RelocationRun::resume(self.journal.clone().unwrap(), at, 0);
         course.recorded(at);
         course
     }
 
     /// Runs until the recovery finishes, or until the executor crashes after more than `dies_after` actions. Returns
     /// whether it finished.
-    fn run(&mut self, course: &mut Course, dies_after: usize) -> bool {
+    fn run(&mut self, course: &mut RelocationRun, dies_after: usize) -> bool {
         let mut acts = 0;
         for _ in 0..200 {
             let snapshot = self.look();

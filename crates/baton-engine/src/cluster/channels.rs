@@ -6,22 +6,22 @@ use tokio::sync::{mpsc, watch};
 
 use crate::{
     facts::{Desired, History},
-    picture::{Ask, Picture},
-    watching::Watching,
+    picture::{ClusterState, StateRequest},
+    watching::ClusterProbeSchedule,
 };
-use baton_core::{id::ServerAddr, observation::Look, status::ClusterView};
+use baton_core::{id::ServerAddr, observation::ProbeResult, status::ClusterView};
 
 /// Input channels of a cluster's task.
 #[derive(Debug)]
 pub struct Inputs {
     /// Bounded queue of probe results.
-    pub looks: mpsc::Receiver<(ServerAddr, Look)>,
+    pub looks: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     /// The spec and persisted status of the cluster.
     pub desired: watch::Receiver<Desired>,
     /// The cluster's recovery records and open requests.
     pub history: watch::Receiver<History>,
     /// Requests for a copy of the cluster state.
-    pub asks: mpsc::Receiver<Ask>,
+    pub asks: mpsc::Receiver<StateRequest>,
 }
 
 /// Output channels of a cluster's task.
@@ -30,8 +30,8 @@ pub struct Outputs {
     /// The cluster's status as shown to users.
     pub view: watch::Sender<Option<ClusterView>>,
     /// The probe schedule for the cluster's servers.
-    pub watching: watch::Sender<Watching>,
+    pub watching: watch::Sender<ClusterProbeSchedule>,
     /// The cluster state at the last reconcile pass. It is published immediately after a change, and otherwise every
     /// one or two seconds. No copy is made while the channel has no receiver.
-    pub picture: watch::Sender<Option<Arc<Picture>>>,
+    pub picture: watch::Sender<Option<Arc<ClusterState>>>,
 }

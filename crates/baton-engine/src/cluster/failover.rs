@@ -6,7 +6,7 @@ use super::{Cluster, history::past, limiter::PermitState, missing_record::Missin
 use crate::{
     calm::GAP_MS,
     decide,
-    ports::{JournalError, World},
+    ports::{ClusterPorts, JournalError},
     recover::Runner,
 };
 use baton_core::{
@@ -109,7 +109,7 @@ impl<W> RecoveryState<W> {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn begin(&mut self, now: Mono, analysis: &Analysis) {
         let failing_since = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
         let first_sign = failing_since.or(analysis.since).unwrap_or(now);
@@ -139,7 +139,7 @@ impl<W: World> Cluster<W> {
     }
 
     pub(super) fn launch(&mut self, mut machine: Machine) {
-        machine.bar_leaving(self.actions.running > 0);
+        machine.block_handoff(self.actions.running > 0);
         machine.count_joining(&self.actions.joining, &self.snapshot);
         machine.note_stall(&self.snapshot);
         if let Some(last) = self.history.last.as_ref().filter(|last| last.epoch < machine.record().epoch) {
@@ -267,7 +267,7 @@ impl<W: World> Cluster<W> {
         let (record, now) = (runner.record().clone(), self.world.now());
         self.history.unfinished = None;
         self.history.hold = None;
-        let left = runner.left();
+        let left = runner.is_delegated();
         if left {
             self.delegated_to_job(&record);
         } else {

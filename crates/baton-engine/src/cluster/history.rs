@@ -9,7 +9,7 @@ use super::{Cluster, Completion, job::AFTER_FAILED_TAKEOVER, servers::left_behin
 use crate::{
     calm::GAP_MS,
     facts::History,
-    ports::{JournalError, World},
+    ports::{ClusterPorts, JournalError},
 };
 use baton_core::{
     id::{Epoch, ServerAddr},
@@ -38,7 +38,7 @@ impl Reads {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Returns the highest known epoch.
     pub(super) fn epoch(&self) -> Epoch {
         let last = self.history.last.as_ref().map_or(Epoch(0), |record| record.epoch);
@@ -178,7 +178,7 @@ pub(super) fn past(record: &Recovery) -> Past {
         phase: record.phase,
         age_ms: 0,
         // A switchover counts as an acknowledged recovery, because a user requested it.
-        acknowledged: record.acknowledged || record.cause.hands_over(),
+        acknowledged: record.acknowledged || record.cause.is_switchover(),
         made: record.new_primary.clone(),
         old: Some(record.old_primary.clone()),
         reopened: record.cause.reopens(),

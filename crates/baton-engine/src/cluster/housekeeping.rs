@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures::FutureExt;
 
 use super::{Cluster, Completion};
-use crate::ports::{ActionError, World};
+use crate::ports::{ActionError, ClusterPorts};
 use baton_core::{
     id::ServerAddr,
     observation::Observation,
     repair::attempts::Attempts,
-    step::{Action, Duty},
+    step::{Action, PlannedAction},
     time::Mono,
 };
 
@@ -109,9 +109,9 @@ fn acknowledges(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { on: true } | Action::Repoint { semi_sync: Some(true), .. })
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Starts the actions that can start now. The next reconcile pass plans the others again.
-    pub(super) fn start_housekeeping(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
+    pub(super) fn start_housekeeping(&mut self, now: Mono, until: Mono, duties: Vec<PlannedAction>) {
         self.actions.backoff.retain(|_, until| *until > now);
         for duty in duties {
             let backs_off = self.actions.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
@@ -124,7 +124,7 @@ impl<W: World> Cluster<W> {
 
     /// Starts the replica repairs that the spec enables. Repairs have the lowest priority: `free` is true if nothing
     /// more urgent is going on.
-    pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<Duty>) {
+    pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<PlannedAction>) {
         for duty in self.actions.repairs.allowed(now, due) {
             if free && self.is_free(&duty.server, now) {
                 if self.actions.repairs.tried(now, &duty.server) {
@@ -141,7 +141,7 @@ impl<W: World> Cluster<W> {
 
     /// Counts a planned increase of a primary's `max_connections`, and returns whether the total stays within
     /// `CONNECTIONS_ADDED_MAX`. Returns true for any other action.
-    fn reserve_connections(&mut self, duty: &Duty) -> bool {
+    fn reserve_connections(&mut self, duty: &PlannedAction) -> bool {
         let Action::AllowConnections { more } = duty.action else { return true };
         let before = self.actions.connections_added.take().filter(|(server, _)| *server == duty.server);
         let before = before.map_or(0, |(_, before)| before);
@@ -159,8 +159,8 @@ impl<W: World> Cluster<W> {
     }
 
     /// Starts one action on a server in the background. Leadership is guaranteed up to the time `until`.
-    pub(super) fn start_action(&mut self, now: Mono, until: Mono, duty: Duty) {
-        let Duty { server, action, reason } = duty;
+    pub(super) fn start_action(&mut self, now: Mono, until: Mono, duty: PlannedAction) {
+        let PlannedAction { server, action, reason } = duty;
         if reconnects(&action) {
             self.actions.reconnecting = Some(server.clone());
         }
@@ -204,7 +204,7 @@ impl<W: World> Cluster<W> {
         self.actions.joining.remove(addr);
         self.snapshot.ledger.has_begun(addr, now);
         if let Some(runner) = self.recovery.runner_mut() {
-            runner.bar_leaving(self.actions.running > 0);
+            runner.block_delegation(self.actions.running > 0);
         }
         if self.actions.reconnecting.as_ref() == Some(addr) {
             self.actions.reconnecting = None;

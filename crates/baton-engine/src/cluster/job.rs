@@ -12,19 +12,19 @@ use super::{Cluster, Completion};
 use crate::{
     calm::GAP_MS,
     facts::History,
-    ports::{JournalError, World},
+    ports::{ClusterPorts, JournalError},
 };
 use baton_core::{
     claim,
     id::Epoch,
-    recovery::{Hold, JobRecord, Phase, Recovery, leave::When, machine::Machine},
+    recovery::{JobRecord, JobReservation, Phase, Recovery, leave::When, machine::Machine},
     time::Mono,
 };
 
 /// Message for a recovery that is configured to run in a Job but cannot.
 const NO_JOBS: &str = "the operator cannot create Jobs because --job-image is not set (chart value jobs.enabled)";
 
-/// Value of [`Hold::version`] for a record that was deleted.
+/// Value of [`JobReservation::version`] for a record that was deleted.
 const DELETED: &str = "gone";
 /// Time for which the leader waits for a Job whose record it cannot see, in milliseconds. The Job may still hold the
 /// executor lease.
@@ -34,20 +34,20 @@ const MISSING_RECORD_MS: u64 = 10_000;
 /// epoch.
 pub(super) const AFTER_FAILED_TAKEOVER: Epoch = Epoch(0);
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Assigns a Job to the new recovery in `machine`, and decides when to hand it over. `request` is the UID of the
     /// user's request, or empty.
     pub(super) fn assign_job(&self, machine: &mut Machine, request: &str) {
         let cause = &machine.record().cause;
-        if cause.reopens() || cause.hands_over() {
+        if cause.reopens() || cause.is_switchover() {
             // No Job is used for a switchover or for making a read-only primary writable. A Job would not know the
             // persisted semi-sync replicas, and little work remains after the primary is writable.
             return;
         }
         let by_job = self.desired.policy.failover.by_job;
-        let when = if by_job && machine.tells_all() { When::AtOnce } else { When::Writable };
+        let when = if by_job && machine.record_suffices_for_job() { When::AtOnce } else { When::Writable };
         match self.world.job_for(&machine.record().record, request) {
-            Some(name) => machine.leave_to(name, when),
+            Some(name) => machine.hand_off_to(name, when),
             None if by_job => {
                 machine.record_mut().job = Some(JobRecord { name: String::new(), problem: NO_JOBS.to_owned() });
             }
@@ -61,9 +61,9 @@ impl<W: World> Cluster<W> {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
         let jobs = self.world.job_for(&machine.record().record, "").is_some();
         if let Some(JobRecord { name, .. }) = job.filter(|_| jobs) {
-            let untouched = machine.record().phase == Phase::Pending && machine.tells_all();
+            let untouched = machine.record().phase == Phase::Pending && machine.record_suffices_for_job();
             let untouched = untouched && self.desired.policy.failover.by_job;
-            machine.leave_to(name, if untouched { When::AtOnce } else { When::Writable });
+            machine.hand_off_to(name, if untouched { When::AtOnce } else { When::Writable });
         }
     }
 
@@ -72,7 +72,7 @@ impl<W: World> Cluster<W> {
     ///
     /// The leader fetches the record by name before it treats it as deleted. A standby keeps only a record that is
     /// reserved for a Job.
-    pub(super) fn missing_unfinished(&self, read: &History) -> Option<(String, Option<Hold>)> {
+    pub(super) fn missing_unfinished(&self, read: &History) -> Option<(String, Option<JobReservation>)> {
         let (record, hold) = (self.history.unfinished.as_ref()?, &self.history.hold);
         let stays = !is_listed(record, read) && (hold.is_some() || self.world.leader_until().is_some());
         stays.then(|| (record.clone(), hold.clone()))
@@ -93,7 +93,7 @@ impl<W: World> Cluster<W> {
             Some(hold) if missing_ms < hold.patience_ms.max(MISSING_RECORD_MS) => {
                 let patience_ms = hold.patience_ms.max(MISSING_RECORD_MS);
                 let reason = format!("MysqlFailover {record} was deleted");
-                self.history.hold = Some(Hold { version: DELETED.to_owned(), patience_ms, reason });
+                self.history.hold = Some(JobReservation { version: DELETED.to_owned(), patience_ms, reason });
             }
             _ if self.recreate_record(now, &record, read) => {}
             _ => {
@@ -163,7 +163,7 @@ impl<W: World> Cluster<W> {
         self.background.push(claim.boxed());
     }
 
-    fn overdue(&self, hold: &Hold, now: Mono) -> bool {
+    fn overdue(&self, hold: &JobReservation, now: Mono) -> bool {
         let held = self.reads.hold_seen.as_ref().filter(|(version, _)| *version == hold.version);
         held.is_some_and(|(_, since)| claim::overdue(hold, *since, now))
     }
@@ -175,7 +175,7 @@ impl<W: World> Cluster<W> {
         tracing::info!(cluster = %self.key, recovery = record.record, job = name, "delegated the recovery to a Job");
         self.history.unfinished = Some(record.record.clone());
         self.history.hold =
-            Some(Hold { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });
+            Some(JobReservation { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });
         self.track_hold(self.world.now());
     }
 }

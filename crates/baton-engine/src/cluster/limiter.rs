@@ -2,7 +2,7 @@
 //! until the new primary is writable.
 
 use super::Cluster;
-use crate::{ports::World, turns::Turn};
+use crate::{ports::ClusterPorts, turns::RecoveryPermit};
 use baton_core::{analysis::Analysis, time::Mono};
 
 /// Longest time for which a recovery holds its permit, in milliseconds. A recovery that takes longer is waiting for
@@ -18,10 +18,10 @@ pub(super) enum PermitState {
     /// The cluster is waiting for a permit.
     Waiting,
     /// The cluster has held a permit since the given time.
-    Held(#[expect(dead_code, reason = "dropped when it is over")] Turn, Mono),
+    Held(#[expect(dead_code, reason = "dropped when it is over")] RecoveryPermit, Mono),
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn begin_with_permit(&mut self, now: Mono, analysis: &Analysis) {
         if self.read_if_epoch_unknown(now) {
             return;

@@ -12,11 +12,11 @@ use futures::future::BoxFuture;
 use super::{Cluster, Completion};
 use crate::{
     calm::GAP_MS,
-    ports::{ActionError, JournalError, World},
+    ports::{ActionError, ClusterPorts, JournalError},
 };
 use baton_core::{
     id::ServerAddr,
-    step::{Action, Duty},
+    step::{Action, PlannedAction},
     time::Mono,
 };
 
@@ -29,10 +29,10 @@ pub(super) trait MaintenanceTask: Sized {
     fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self>;
 
     /// Returns a future that persists the task's current state. Its result must reach [`Driver::persisted`].
-    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion>;
+    fn persist<W: ClusterPorts>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion>;
 
     /// Returns the write that must precede the `planned` actions, if any. That is the outcome if the task has finished.
-    fn required_write(&self, planned: &[Duty]) -> Option<Write>;
+    fn required_write(&self, planned: &[PlannedAction]) -> Option<Write>;
 
     /// Notes that the start is persisted, so that actions may run.
     fn start_persisted(&mut self, now: Mono);
@@ -135,7 +135,7 @@ impl<T: MaintenanceTask> Driver<T> {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Advances the current task, whose next actions `plan` returns. A running task pauses unless `may_act` is set. A
     /// failed write of the outcome is retried regardless, because it changes no server.
     pub(super) fn advance_task<T: MaintenanceTask>(
@@ -143,7 +143,7 @@ impl<W: World> Cluster<W> {
         now: Mono,
         until: Mono,
         may_act: bool,
-        plan: impl FnOnce(&Self, &mut T) -> Vec<Duty>,
+        plan: impl FnOnce(&Self, &mut T) -> Vec<PlannedAction>,
     ) {
         match T::driver(self).take() {
             Stage::Running(mut task) if may_act => {
@@ -168,7 +168,7 @@ impl<W: World> Cluster<W> {
         now: Mono,
         until: Mono,
         task: &mut impl MaintenanceTask,
-        planned: Vec<Duty>,
+        planned: Vec<PlannedAction>,
     ) {
         for duty in planned {
             if self.is_free(&duty.server, now) {

@@ -11,13 +11,13 @@ use futures::FutureExt;
 use super::{Cluster, Completion};
 use crate::{
     facts::History,
-    ports::{JournalError, World},
+    ports::{ClusterPorts, JournalError},
     recover::Runner,
 };
 use baton_core::{
     id::{Epoch, ServerAddr},
     recovery::Recovery,
-    step::{Action, Duty},
+    step::{Action, PlannedAction},
     time::Mono,
 };
 
@@ -51,7 +51,7 @@ pub(super) struct Interrupted {
     halfway: Option<Box<Recovery>>,
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Remembers the progress of a recovery that this process has stopped executing. The record is later fetched by
     /// name to learn whether another process executes it.
     pub(super) fn remember_interrupted(&mut self, runner: &Runner<W>) {
@@ -59,7 +59,7 @@ impl<W: World> Cluster<W> {
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
         if !stopped.is_empty() || halfway.is_some() {
             self.history.unfinished.get_or_insert_with(|| record.record.clone());
-            let to_job = runner.may_be_left();
+            let to_job = runner.may_be_delegated();
             self.recovery.missing.interrupted =
                 Some(Interrupted { record: record.record.clone(), epoch: record.epoch, stopped, to_job, halfway });
         }
@@ -110,7 +110,7 @@ impl<W: World> Cluster<W> {
         for server in interrupted.stopped {
             if !self.desired.policy.rebuilding.contains(&server) {
                 let reason = "a recovery stopped the receiver thread, and its MysqlFailover was deleted";
-                self.start_action(now, until, Duty { server, action: Action::StartReceiver, reason });
+                self.start_action(now, until, PlannedAction { server, action: Action::StartReceiver, reason });
             }
         }
     }

@@ -10,16 +10,16 @@ use super::{
     maintenance::{Driver, Exit, MaintenanceTask, Stage, Write},
     target_move::TargetMoves,
 };
-use crate::ports::{JournalError, World};
+use crate::ports::{ClusterPorts, JournalError};
 use baton_core::{
     id::ServerAddr,
-    operation::Course,
-    step::{Action, ActionError, Duty},
+    operation::OperationRun,
+    step::{Action, ActionError, PlannedAction},
     time::Mono,
     topology::Topology,
 };
 
-impl MaintenanceTask for Course {
+impl MaintenanceTask for OperationRun {
     /// There is no limit. No other operation can start until the outcome is persisted.
     const OUTCOME_RETRY_MS: u64 = u64::MAX;
 
@@ -27,12 +27,12 @@ impl MaintenanceTask for Course {
         &mut cluster.operations.driver
     }
 
-    fn persist<W: World>(&self, _: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
+    fn persist<W: ClusterPorts>(&self, _: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
         let report = self.report();
         async move { Completion::Operation(world.report(&report).await) }.boxed()
     }
 
-    fn required_write(&self, planned: &[Duty]) -> Option<Write> {
+    fn required_write(&self, planned: &[PlannedAction]) -> Option<Write> {
         if self.finished() { Some(Write::Outcome) } else { self.needs_record(planned).then_some(Write::Start) }
     }
 
@@ -53,7 +53,7 @@ impl MaintenanceTask for Course {
 /// time.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
-    driver: Driver<Course>,
+    driver: Driver<OperationRun>,
     pub(super) target_moves: TargetMoves,
     /// UIDs of the operations that this process finished, kept until reads no longer list them as open.
     ended: BTreeSet<String>,
@@ -93,7 +93,7 @@ impl Operations {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Advances the current operation, or starts the oldest open one. Moving a switchover's target comes before a new
     /// operation. `free` is true if no more urgent work is pending.
     pub(super) fn operate(&mut self, now: Mono, until: Mono, free: bool) {
@@ -109,13 +109,13 @@ impl<W: World> Cluster<W> {
             let open = self.history.operations.iter().flatten().find(|operation| !ended.contains(&operation.uid));
             if let Some(operation) = open.cloned() {
                 // The start is persisted only once the operation has an action to run.
-                self.operations.driver.stage = Stage::Running(Box::new(Course::new(operation, now)));
+                self.operations.driver.stage = Stage::Running(Box::new(OperationRun::new(operation, now)));
             }
         }
         self.advance_task(now, until, free, Self::plan_operation);
     }
 
-    pub(super) fn plan_operation(&self, task: &mut Course) -> Vec<Duty> {
+    pub(super) fn plan_operation(&self, task: &mut OperationRun) -> Vec<PlannedAction> {
         let topology = Topology::of(&self.snapshot);
         task.pass(&self.snapshot, &topology, &self.desired.policy, self.history.last.as_ref())
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Cluster, replace};
 use crate::{
     facts::History,
-    picture::{Ask, Picture},
-    ports::World,
+    picture::{ClusterState, StateRequest},
+    ports::ClusterPorts,
     watching,
 };
 
@@ -17,10 +17,10 @@ const PUBLISHED_MS: u64 = 900;
 /// steps.
 const RECOVERING_MS: u64 = 100;
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Publishes the probe schedule. `leads` is whether this process may act as the leader.
     pub(super) fn publish_schedule(&self, leads: bool) {
-        let mut schedule = watching::watching(&self.snapshot, &self.desired.policy, self.recovery.is_running());
+        let mut schedule = watching::probe_schedule(&self.snapshot, &self.desired.policy, self.recovery.is_running());
         // Only the leader writes to Baton's tables. It does not do so during an unfinished recovery, whose executor
         // decides which server is writable.
         if !leads || self.history.unfinished.is_some() {
@@ -31,14 +31,14 @@ impl<W: World> Cluster<W> {
     }
 
     /// Replies with a copy of the cluster state. Copying is expensive, so concurrent readers share one copy.
-    pub(super) fn send_state(&mut self, reply: Ask) {
+    pub(super) fn send_state(&mut self, reply: StateRequest) {
         // The reader may have stopped waiting.
         let _unsent = reply.send(self.shared_state());
     }
 
     /// Publishes the cluster state, so that a listing of all clusters does not have to wait for every cluster's task.
     pub(super) fn publish(&mut self, changed: bool) {
-        let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
+        let due = |last: &Arc<ClusterState>| match self.snapshot.at.since_ms(last.snapshot.at) {
             age_ms if self.recovery.is_running() => age_ms >= RECOVERING_MS,
             age_ms => changed || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
         };
@@ -48,12 +48,12 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    fn shared_state(&mut self) -> Arc<Picture> {
+    fn shared_state(&mut self) -> Arc<ClusterState> {
         let picture = self.cached_state.take().unwrap_or_else(|| Arc::new(self.picture()));
         Arc::clone(self.cached_state.insert(picture))
     }
 
-    fn picture(&self) -> Picture {
+    fn picture(&self) -> ClusterState {
         let view = self.outputs.view.borrow().clone();
         let known = &self.history;
         let history = History {
@@ -63,6 +63,6 @@ impl<W: World> Cluster<W> {
             relocations: self.relocations.known(&known.relocations, self.world.now()),
             ..History::default()
         };
-        Picture::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
+        ClusterState::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
     }
 }

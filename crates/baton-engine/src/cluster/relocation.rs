@@ -14,8 +14,8 @@ use super::{
 };
 use crate::{
     decide,
-    outlook::Outlook,
-    ports::{JournalError, World},
+    outlook::RepairPlan,
+    ports::{ClusterPorts, JournalError},
 };
 use baton_core::{
     analysis::Analysis,
@@ -23,16 +23,16 @@ use baton_core::{
     recovery::{Phase, Recovery},
     relocation::{
         Plan,
-        course::{Beginning, Course},
+        course::{RelocationRun, RelocationStart},
         hold::{Earlier, next_number},
         record_name,
     },
-    step::{Action, ActionError, Duty},
+    step::{Action, ActionError, PlannedAction},
     time::Mono,
     topology::Topology,
 };
 
-impl MaintenanceTask for Course {
+impl MaintenanceTask for RelocationRun {
     /// After this time, the next process that reads the record finishes it.
     const OUTCOME_RETRY_MS: u64 = 30_000;
 
@@ -40,7 +40,7 @@ impl MaintenanceTask for Course {
         &mut cluster.relocations.driver
     }
 
-    fn persist<W: World>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
+    fn persist<W: ClusterPorts>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
         let record = self.record().clone();
         let persist = async move {
             let result = match write {
@@ -52,7 +52,7 @@ impl MaintenanceTask for Course {
         persist.boxed()
     }
 
-    fn required_write(&self, _: &[Duty]) -> Option<Write> {
+    fn required_write(&self, _: &[PlannedAction]) -> Option<Write> {
         self.finished().then_some(Write::Outcome)
     }
 
@@ -72,7 +72,7 @@ impl MaintenanceTask for Course {
 /// In-memory state of a cluster's relocations.
 #[derive(Debug, Default)]
 pub(super) struct Relocations {
-    pub(super) driver: Driver<Course>,
+    pub(super) driver: Driver<RelocationRun>,
     /// The last relocation that this process finished, and when. It is used until a read shows the record as finished.
     ended: Option<(Earlier, Mono)>,
     /// Highest record number that was found taken. The next relocation uses a higher one.
@@ -95,11 +95,11 @@ impl Relocations {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Starts, takes over or advances the relocation for a failed intermediate primary.
-    pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: &Outlook) {
+    pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: &RepairPlan) {
         if !outlook.free || !self.relocations.driver.may_start(now) {
-            return self.advance_task(now, until, outlook.free, |cluster, relocation: &mut Course| {
+            return self.advance_task(now, until, outlook.free, |cluster, relocation: &mut RelocationRun| {
                 let called_for = outlook.lost.contains(&relocation.record().old_primary);
                 relocation.pass(
                     &cluster.snapshot,
@@ -120,12 +120,12 @@ impl<W: World> Cluster<W> {
         self.relocations.ended.as_ref().is_some_and(|(past, _)| past.record == record)
     }
 
-    fn new_relocation(&self, now: Mono, analysis: &Analysis, plan: Plan) -> Course {
+    fn new_relocation(&self, now: Mono, analysis: &Analysis, plan: Plan) -> RelocationRun {
         let first_sign = self.snapshot.servers.get(&analysis.server).and_then(|state| state.failing_since);
         let first_sign = first_sign.unwrap_or(now);
         let known = self.relocations.known(&self.history.relocations, now);
         let number = next_number(&known).max(self.relocations.conflicted_number.saturating_add(1));
-        let beginning = Beginning {
+        let beginning = RelocationStart {
             record: record_name(&self.key.name, number),
             epoch: self.epoch(),
             executor: &self.executor,
@@ -134,10 +134,10 @@ impl<W: World> Cluster<W> {
             first_sign,
             hooks: &self.desired.policy.hooks,
         };
-        Course::new(now, &self.snapshot, plan, beginning)
+        RelocationRun::new(now, &self.snapshot, plan, beginning)
     }
 
-    fn begin_relocation(&mut self, relocation: Course) {
+    fn begin_relocation(&mut self, relocation: RelocationRun) {
         let record = relocation.record();
         tracing::warn!(
             cluster = %self.key,
@@ -167,10 +167,10 @@ impl<W: World> Cluster<W> {
             Ok(record) if record.phase.finished() => self.relocation_ended(now, &record),
             // Begin again, because it is unknown whether the hooks that can veto the relocation have finished.
             Ok(record) if record.phase == Phase::Pending => {
-                self.begin_relocation(Course::resume(*record, now, self.world.wall_ms()));
+                self.begin_relocation(RelocationRun::resume(*record, now, self.world.wall_ms()));
             }
             Ok(record) => {
-                let mut relocation = Course::resume(*record, now, self.world.wall_ms());
+                let mut relocation = RelocationRun::resume(*record, now, self.world.wall_ms());
                 relocation.recorded(now);
                 self.relocations.driver.stage = Stage::Running(Box::new(relocation));
             }

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use futures::FutureExt;
 
 use super::{Cluster, Completion};
-use crate::ports::{JournalError, World};
+use crate::ports::{ClusterPorts, JournalError};
 use baton_core::{
     id::ServerAddr,
     recovery::{Cause, FORCED, SWITCHOVER, Switchover, machine::Machine, record_name},
     request::{Answer, Request, not_gone},
-    switchover::{self, Checked, Wish},
+    switchover::{self, Checked, SwitchoverOptions},
     time::Mono,
 };
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Returns the next request to answer, and its age in milliseconds. A switchover is withheld while a server is
     /// being moved for a switchover, or while an operation is partly done.
     pub(super) fn next_request(&self, now: Mono) -> Option<(&Request, u64)> {
@@ -59,7 +59,7 @@ impl<W: World> Cluster<W> {
         // This must precede the choice of a Job as executor, because a Job could not know that commits are stalled.
         machine.note_stall(&self.snapshot);
         if !request.gone.is_empty() {
-            machine.give_up_on(&request.gone, &self.snapshot, policy);
+            machine.declare_gone(&request.gone, &self.snapshot, policy);
         }
         self.assign_job(&mut machine, &request.uid);
         self.launch(machine);
@@ -175,7 +175,7 @@ impl<W: World> Cluster<W> {
         now: Mono,
         request: &Request,
         (from, to): (&ServerAddr, &ServerAddr),
-        options: Wish,
+        options: SwitchoverOptions,
     ) {
         if self.snapshot.primary.as_ref() != Some(from) {
             // The primary was replaced while a hook was running. The request was not meant for the new primary.

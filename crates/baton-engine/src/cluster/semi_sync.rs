@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures::FutureExt;
 
 use super::{Cluster, Completion};
-use crate::ports::{JournalError, World};
+use crate::ports::{ClusterPorts, JournalError};
 use baton_core::{id::ServerAddr, membership::Membership, snapshot::ServerState, time::Mono};
 
 /// Backoff after a failed write of the set, in milliseconds.
@@ -31,7 +31,7 @@ enum WriteState {
     Failed(Mono),
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Replaces the last known set of semi-sync replicas with `to` by compare-and-swap. Only one write runs at a time.
     pub(super) fn write_members(&mut self, now: Mono, mut to: Membership) {
         match self.semi_sync.write {

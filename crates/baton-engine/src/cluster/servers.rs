@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use super::Cluster;
-use crate::{decide, facts::recorded_primary, ports::World};
+use crate::{decide, facts::recorded_primary, ports::ClusterPorts};
 use baton_core::{
     discovery::{self, FORGET_MS},
     id::ServerAddr,
-    observation::Look,
+    observation::ProbeResult,
     pods,
     recovery::Recovery,
     snapshot::ServerState,
     throttle::Past,
 };
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Applies a change of the cluster's spec or persisted status.
     pub(super) fn receive_desired(&mut self) {
         let known = self.epoch();
@@ -86,7 +86,7 @@ impl<W: World> Cluster<W> {
 
     /// Applies a probe result to the snapshot. A recreated pod may get the former address of another server, even the
     /// primary's. The two entries are then swapped, so that both servers stay known.
-    pub(super) fn apply_probe(&mut self, addr: &ServerAddr, probe: Look) {
+    pub(super) fn apply_probe(&mut self, addr: &ServerAddr, probe: ProbeResult) {
         if let Ok(seen) = &probe
             && let Some(was) = pods::came_from(addr, seen, &self.snapshot, &self.desired.policy).cloned()
         {
@@ -138,7 +138,7 @@ impl<W: World> Cluster<W> {
             let here = known.filter(|known| self.desired.policy.is_pod(known));
             let here = here.and_then(|here| self.snapshot.servers.get_mut(&here));
             if let Some((left, here)) = left.zip(here) {
-                *here = left.made_anew(std::mem::take(here));
+                *here = left.merge_recreated(std::mem::take(here));
             }
             if missing {
                 let new = || ServerState { named: true, ..ServerState::default() };

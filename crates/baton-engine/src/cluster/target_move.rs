@@ -2,10 +2,10 @@
 //! because the next leader can derive the move from the `MysqlSwitchover`.
 
 use super::Cluster;
-use crate::ports::World;
+use crate::ports::ClusterPorts;
 use baton_core::{
     id::ServerAddr,
-    operation::{Course, Operation, Phase, Report, Task},
+    operation::{Operation, OperationRun, Phase, Report, Task},
     request::to_move,
     step::ActionError,
     time::Mono,
@@ -22,14 +22,14 @@ pub(super) struct TargetMoves {
 /// One move of a switchover's target.
 #[derive(Debug)]
 pub(super) struct TargetMove {
-    task: Box<Course>,
+    task: Box<OperationRun>,
     /// The target's previous source, or `None` while the target is moved back after a failure.
     from: Option<ServerAddr>,
 }
 
 impl TargetMove {
     fn new(now: Mono, operation: Operation, from: Option<ServerAddr>) -> Self {
-        Self { task: Box::new(Course::hurried(operation, now)), from }
+        Self { task: Box::new(OperationRun::hurried(operation, now)), from }
     }
 }
 
@@ -46,7 +46,7 @@ impl TargetMoves {
     }
 }
 
-impl<W: World> Cluster<W> {
+impl<W: ClusterPorts> Cluster<W> {
     /// Returns the move that the next switchover needs before it can start.
     pub(super) fn plan_target_move(&mut self, now: Mono) -> Option<TargetMove> {
         let (request, _) = self.requests.first(now)?;

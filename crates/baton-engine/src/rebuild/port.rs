@@ -9,7 +9,7 @@ use baton_core::{
     membership::Membership,
     observation::Observation,
     policy::Policy,
-    rebuild::{Copying, Plan, Rebuild, Seen},
+    rebuild::{CloneProbe, Copying, Plan, Rebuild},
     status::Quarantined,
     time::Mono,
 };
@@ -106,7 +106,7 @@ pub trait RebuildPort: Servers + Leadership + Clock {
         &self,
         session: &mut Self::Session,
         errant: Option<&GtidSet>,
-    ) -> impl Future<Output = Result<Seen, String>> + Send;
+    ) -> impl Future<Output = Result<CloneProbe, String>> + Send;
 
     /// Returns the status of the latest clone into the server, if there was one.
     fn clone_status(&self, session: &mut Self::Session)

@@ -13,7 +13,7 @@ use super::{CloneError, Controller, EVALUATE_INTERVAL_MS, Pass, Preconditions, R
 use crate::ports::JournalError;
 use baton_core::{
     id::ServerAddr,
-    rebuild::{self, Plan, Rebuild, Refusal, Scene, Seen},
+    rebuild::{self, CloneProbe, DecisionInputs, Plan, Rebuild, Refusal},
     status::Quarantined,
     time::Mono,
 };
@@ -85,7 +85,7 @@ impl<P: RebuildPort> Controller<P> {
         if !spec.exports {
             return Err(waits("a rebuild requires an export of the errant transactions; set spec.failover.export"));
         }
-        let check = |saved| rebuild::wanted(&Scene { saved, ..unprobed(spec, entry) });
+        let check = |saved| rebuild::check_eligibility(&DecisionInputs { saved, ..unprobed(spec, entry) });
         check(true)?;
         let job = self.ports.export_job(&pass.desired, entry);
         let job = job.ok_or_else(|| waits(format!("the errant transactions on {} may still grow", entry.server)))?;
@@ -107,7 +107,7 @@ impl<P: RebuildPort> Controller<P> {
         let recovery = self.pending_recovery(view);
         let ackers: BTreeSet<_> = spec.semi_sync.iter().flat_map(|members| members.ackers.iter().cloned()).collect();
         let last = self.inputs.history.borrow().last.clone().filter(|last| Some(&last.record) == entry.record.as_ref());
-        let inputs = Scene {
+        let inputs = DecisionInputs {
             saved: true,
             replaced: last.as_ref().and_then(|last| last.old_primary_uuid.as_deref().zip(last.promoted_set.as_ref())),
             open: recovery.as_deref(),
@@ -115,7 +115,7 @@ impl<P: RebuildPort> Controller<P> {
             ackers: &ackers,
             ..unprobed(spec, entry)
         };
-        rebuild::wanted(&inputs)?;
+        rebuild::check_eligibility(&inputs)?;
         let verify = self.ports.verifies_certificates();
         let servers = view.servers.iter().map(|server| &server.addr);
         let (primary, others): (Vec<_>, Vec<_>) = servers.partition(|addr| view.primary.as_ref() == Some(*addr));
@@ -124,10 +124,15 @@ impl<P: RebuildPort> Controller<P> {
             let results = join_all(group.iter().map(|addr| self.inspect(addr, entry))).await;
             probes.extend(group.into_iter().cloned().zip(results));
         }
-        rebuild::plan(&Scene { looks: &probes, verify, account: self.ports.has_replication_account(), ..inputs })
+        rebuild::plan(&DecisionInputs {
+            looks: &probes,
+            verify,
+            account: self.ports.has_replication_account(),
+            ..inputs
+        })
     }
 
-    async fn inspect(&self, addr: &ServerAddr, entry: &Quarantined) -> Result<Seen, String> {
+    async fn inspect(&self, addr: &ServerAddr, entry: &Quarantined) -> Result<CloneProbe, String> {
         let errant = entry.extra.as_ref().filter(|_| entry.server == *addr);
         let mut session = self.ports.connect(addr).await?;
         self.ports.inspect(&mut session, errant).await
@@ -242,10 +247,10 @@ fn waits(reason: impl Into<String>) -> Refusal {
 }
 
 /// Returns the inputs of a decision for which only the spec, the status and the quarantine entry are known.
-fn unprobed<'a>(spec: Spec<'a>, entry: &'a Quarantined) -> Scene<'a> {
+fn unprobed<'a>(spec: Spec<'a>, entry: &'a Quarantined) -> DecisionInputs<'a> {
     static NO_REPLICAS: BTreeSet<ServerAddr> = BTreeSet::new();
-    static NO_PROBES: BTreeMap<ServerAddr, Result<Seen, String>> = BTreeMap::new();
-    Scene {
+    static NO_PROBES: BTreeMap<ServerAddr, Result<CloneProbe, String>> = BTreeMap::new();
+    DecisionInputs {
         policy: spec.policy,
         one: entry,
         replaced: None,

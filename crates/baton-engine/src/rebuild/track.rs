@@ -7,7 +7,7 @@ use super::{CloneError, Controller, Pass, RebuildPort};
 use baton_core::{
     id::ServerAddr,
     observation::Observation,
-    rebuild::{Copying, Course, Rebuild, Refusal, State, course},
+    rebuild::{CloneProgress, Copying, Rebuild, Refusal, State, clone_progress},
     step::Action,
     time::Mono,
 };
@@ -193,7 +193,7 @@ impl<P: RebuildPort> Controller<P> {
             drop(self.act(tracked, Action::Fence).await);
         }
         let progress =
-            course(recipient, probes.clone_status.as_ref(), (tracked.primary, primary), rebuild.extra.as_ref());
+            clone_progress(recipient, probes.clone_status.as_ref(), (tracked.primary, primary), rebuild.extra.as_ref());
         self.step(tracked, session, probes, progress, tracking).await;
     }
 
@@ -203,34 +203,36 @@ impl<P: RebuildPort> Controller<P> {
         tracked: &Tracked<'_, P>,
         session: &mut P::Session,
         probes: &Probes,
-        progress: Course,
+        progress: CloneProgress,
         tracking: &mut Tracking,
     ) {
         let (policy, running) = (tracked.pass.spec().policy, tracked.rebuild.state == State::Running);
         let timeout_ms = policy.failover.rebuild_timeout_ms;
         let overdue = probes.clone_status.as_ref().is_some_and(|status| status.took_ms > timeout_ms);
-        if !matches!(progress, Course::Idle | Course::Broken(_)) {
+        if !matches!(progress, CloneProgress::Idle | CloneProgress::Broken(_)) {
             tracking.idle_since = None;
         }
         match progress {
-            Course::Copying(id) if running && overdue => self.kill_overdue_clone(tracked.addr, session, id).await,
+            CloneProgress::Copying(id) if running && overdue => {
+                self.kill_overdue_clone(tracked.addr, session, id).await
+            }
             // Rejoin even if this process's clone session has not yet noticed that the server restarted.
-            Course::Join => self.join(tracked, tracking).await,
+            CloneProgress::Join => self.join(tracked, tracking).await,
             // The server's own configuration enabled semi-sync ACKs, but it is not in the persisted set of semi-sync
             // replicas. Repoint it again with semi-sync off.
-            Course::Joined if policy.semi_sync.is_some() && probes.recipient.semi_sync.acknowledges() => {
+            CloneProgress::Joined if policy.semi_sync.is_some() && probes.recipient.semi_sync.acknowledges() => {
                 self.join(tracked, tracking).await;
             }
-            Course::Joined => {
+            CloneProgress::Joined => {
                 self.clone = None;
                 self.complete(tracked, &probes.recipient).await;
             }
             // This process's clone has not started on the server yet, so the reported state is that of an earlier
             // clone.
             _ if self.clone.is_some() => {}
-            Course::Idle if running => self.give_up(tracked, session, None, tracking).await,
-            Course::Broken(reason) if running => self.give_up(tracked, session, Some(reason), tracking).await,
-            Course::Astray(set) if running => {
+            CloneProgress::Idle if running => self.give_up(tracked, session, None, tracking).await,
+            CloneProgress::Broken(reason) if running => self.give_up(tracked, session, Some(reason), tracking).await,
+            CloneProgress::Astray(set) if running => {
                 let reason =
                     format!("the clone completed, but {} has transactions that the primary lacks: {set}", tracked.addr);
                 self.end_unsuccessfully(tracked, session, Some(reason), self.ports.now()).await;

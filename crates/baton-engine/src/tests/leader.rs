@@ -8,8 +8,10 @@ use std::sync::{
 
 use super::*;
 use crate::ports::Jobs;
-use baton_core::request::Request;
-use baton_core::switchover::{Checked, Wish};
+use baton_core::{
+    request::Request,
+    switchover::{Checked, SwitchoverOptions},
+};
 
 /// Fake ports of a leader that supports Jobs. Calls complete instantly, except that changing replication settings takes
 /// `SETTINGS_MS` and running hooks takes `HOOKS_MS`.
@@ -75,7 +77,7 @@ impl Journal for Leader {
         Ok(())
     }
 
-    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         self.note("claim");
         self.check_readable()?;
         let unfinished = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
@@ -205,7 +207,7 @@ async fn failover_is_canceled_if_the_primary_recovers_while_hooks_run() {
     for back in [true, false] {
         let mut policy = policy();
         let on = vec![hook::Event::PreFailover];
-        policy.hooks = vec![hook::Wanted { name: "ask".to_owned(), on, aborts: true, waits: true, never: None }];
+        policy.hooks = vec![hook::HookSpec { name: "ask".to_owned(), on, aborts: true, waits: true, never: None }];
         let (mut task, leader) = leader(policy, History::default()).await;
         let healthy = task.seen.clone();
         lose_primary(&mut task);
@@ -230,7 +232,7 @@ fn held() -> History {
         old: None,
         reopened: false,
     };
-    let hold = Hold { version: "1".to_owned(), patience_ms: 3000, reason: "a test".to_owned() };
+    let hold = JobReservation { version: "1".to_owned(), patience_ms: 3000, reason: "a test".to_owned() };
     let unfinished = Some("shop-2".to_owned());
     History { past: vec![past], unfinished, hold: Some(hold), ..History::default() }
 }
@@ -314,7 +316,7 @@ async fn request_is_refused_while_a_job_executes_a_recovery() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_switchover_reports_the_failed_check() {
-    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(options), ..request() };
     let busy = "drill fails NothingElseUnderWay: another recovery is in progress (MysqlFailover shop-2)";
     for (history, expected) in [(History::default(), "drill fails InTime: late"), (held(), busy)] {
@@ -328,7 +330,7 @@ async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
     let (mut task, leader) = leader(policy(), History::default()).await;
     leader.create_forbidden.store(true, Ordering::Relaxed);
     let begun = || leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
-    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let asked = Request { switchover: Some(options), ..request() };
     task.inputs.1.send_replace(History { requests: vec![asked], ..History::default() });
     let refused = "drill fails RecordAllowed: creation is forbidden";
@@ -378,7 +380,7 @@ async fn no_record_is_taken_over_if_leadership_ends_during_the_read() {
 async fn new_leader_begins_a_pending_relocation_again() {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("r2"));
     unseen.record = "shop-relocation-1".to_owned();
-    unseen.part = baton_core::recovery::Part::IntermediatePrimary;
+    unseen.part = baton_core::recovery::FailedRole::IntermediatePrimary;
     let history = History { relocating: Some(unseen.record.clone()), ..History::default() };
     let (mut task, leader) = leader_after(Some(unseen), false, policy(), history).await;
     let begun = run_for(&mut task, &leader, "begin", 2000).await;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::facts::Facts;
 use baton_core::{
     id::ServerAddr,
-    readers::{self, Scene},
+    readers::{self, ReaderInputs},
     recovery::{Phase, Recovery},
     snapshot::Snapshot,
     status::{Quarantined, Writer},
@@ -25,7 +25,7 @@ fn running_recovery<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recov
 
 /// Checks whether the running recovery is a switchover.
 fn is_switchover(facts: &Facts<'_>) -> bool {
-    facts.recovering.map_or(facts.history.switching, |record| record.cause.hands_over())
+    facts.recovering.map_or(facts.history.switching, |record| record.cause.is_switchover())
 }
 
 /// Returns the server to which write traffic should be routed, if any.
@@ -76,7 +76,7 @@ pub(super) fn readers(
 ) -> Option<BTreeSet<ServerAddr>> {
     let moving = running_recovery(facts).is_some();
     let policy = &facts.desired.policy;
-    readers::readers(&Scene { snapshot, topology, policy, quarantined, moving }, facts.readers)
+    readers::readers(&ReaderInputs { snapshot, topology, policy, quarantined, moving }, facts.readers)
 }
 
 #[cfg(test)]

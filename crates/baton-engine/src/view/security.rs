@@ -6,7 +6,7 @@ use baton_core::{
     policy::{Policy, Verification},
     reason::Reason,
     snapshot::Snapshot,
-    status::Answer,
+    status::ConditionValue,
 };
 
 /// Maximum number of addresses listed in one message.
@@ -24,13 +24,13 @@ fn list(items: &[String]) -> String {
 }
 
 /// Returns the condition `TlsVerified`.
-pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> Answer {
+pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> ConditionValue {
     let fallback = |addr: &ServerAddr| Some(format!("{addr} ({})", snapshot.last(addr)?.setup.tls_fallback.as_ref()?));
     let plaintext: Vec<_> = snapshot.servers.keys().filter_map(fallback).collect();
-    let no = |reason, message: &str| Answer::new(Some(false), reason, message);
+    let no = |reason, message: &str| ConditionValue::new(Some(false), reason, message);
     match policy.verification {
         Verification::Verified => {
-            Answer::new(Some(true), "Verified", "server certificates are verified against the CA")
+            ConditionValue::new(Some(true), "Verified", "server certificates are verified against the CA")
         }
         Verification::NoTls => {
             no("Disabled", "connections to the servers are not encrypted because tls.mode is Disabled")
@@ -87,7 +87,7 @@ mod tests {
         cluster.server("r1").observation.setup.tls_fallback = Some("the server offers no TLS".to_owned());
         let found = answer(&mut cluster, Verification::CaNotUsed);
         let message = format!("connections fell back to plaintext: r1:3306 (the server offers no TLS); {CA_NOT_USED}");
-        assert_eq!(found, Answer::new(Some(false), "Plaintext", message));
+        assert_eq!(found, ConditionValue::new(Some(false), "Plaintext", message));
     }
 
     #[test]

@@ -151,7 +151,7 @@ fn global_pause_is_reported_separately_from_spec_paused() {
     };
     assert_eq!(
         paused(None),
-        Answer::new(Some(true), "Paused", "automatic actions, including failover, are paused by spec.paused")
+        ConditionValue::new(Some(true), "Paused", "automatic actions, including failover, are paused by spec.paused")
     );
-    assert_eq!(paused(Some("paused by ann")), Answer::new(Some(true), "AllPaused", "paused by ann"));
+    assert_eq!(paused(Some("paused by ann")), ConditionValue::new(Some(true), "AllPaused", "paused by ann"));
 }

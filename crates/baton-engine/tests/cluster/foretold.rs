@@ -3,7 +3,7 @@
 use baton_core::{
     observation::FailureKind,
     policy::{Mode, Policy, PromotionRule},
-    prognosis::{Deed, Prognosis},
+    prognosis::{FailurePrediction, PredictedAction},
     recovery::Phase,
     testing::snapshot::{Cluster, addr},
     throttle::Past,
@@ -24,11 +24,11 @@ fn servers() -> Cluster {
 }
 
 /// Predicts the failure of `dead` and then causes it. Returns the prediction, and whether a recovery started.
-async fn dies(dead: &str, history: History, configure: Configure) -> (Prognosis, bool) {
+async fn dies(dead: &str, history: History, configure: Configure) -> (FailurePrediction, bool) {
     let mut task = Task::start_with(servers(), "p", history, |desired| configure(&mut desired.policy));
     task.look(3).await;
     let picture = task.picture().await;
-    let prediction = foresee::kill(&picture, &addr(dead)).unwrap();
+    let prediction = foresee::predict_failure(&picture, &addr(dead)).unwrap();
     task.servers.fail(dead, FailureKind::Refused);
     let followers: &[&str] = if dead == "p" { &["r1", "r2"] } else { &["r3"] };
     followers.iter().for_each(|name| task.servers.lose_source(name));
@@ -67,7 +67,11 @@ async fn failover_starts_exactly_when_predicted() {
     ];
     for (history, configure, reason) in cases {
         let (prediction, begun) = dies("p", history, configure).await;
-        assert_eq!((prediction.reason.as_str(), prediction.does == Deed::FailsOver), (reason, begun), "{prediction:?}");
+        assert_eq!(
+            (prediction.reason.as_str(), prediction.does == PredictedAction::FailsOver),
+            (reason, begun),
+            "{prediction:?}"
+        );
         assert_eq!(begun, reason == "Ready", "{prediction:?}");
     }
 }
@@ -81,8 +85,8 @@ async fn relocation_starts_exactly_when_predicted() {
     ];
     for (configure, moves) in cases {
         let (prediction, begun) = dies("r2", History::default(), configure).await;
-        assert_eq!((prediction.does == Deed::MovesReplicas, begun), (moves, moves), "{prediction:?}");
+        assert_eq!((prediction.does == PredictedAction::MovesReplicas, begun), (moves, moves), "{prediction:?}");
     }
     let (prediction, begun) = dies("r1", History::default(), |_| {}).await;
-    assert_eq!((prediction.does, prediction.reason.as_str(), begun), (Deed::Nothing, "NothingToDo", false));
+    assert_eq!((prediction.does, prediction.reason.as_str(), begun), (PredictedAction::Nothing, "NothingToDo", false));
 }

@@ -8,7 +8,7 @@ use baton_core::{
     id::ServerAddr,
     observation::{FailureKind, Receiver},
     policy::Mode,
-    recovery::{Hold, Phase},
+    recovery::{JobReservation, Phase},
     step::Action,
     testing::{
         record::recovery,
@@ -100,7 +100,7 @@ async fn deleted_record_is_recreated_despite_a_late_lease_renewal_or_a_stale_wat
     for (late_ms, held) in [(SURE_MS / 2, false), (0, true)] {
         let mut record = recovery(8, "other", &addr("p"));
         (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
-        let hold = held.then(|| Hold { version: "1".to_owned(), patience_ms: 0, reason: String::new() });
+        let hold = held.then(|| JobReservation { version: "1".to_owned(), patience_ms: 0, reason: String::new() });
         let unfinished = History { unfinished: Some(record.record.clone()), hold, ..History::default() };
         let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", unfinished);
         *task.world.left.lock().unwrap() = Some(record);

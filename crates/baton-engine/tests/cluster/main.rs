@@ -19,7 +19,7 @@ use baton_core::{
     recovery::{Cause, Phase, machine::Machine},
     request::Request,
     step::Action,
-    switchover::Wish,
+    switchover::SwitchoverOptions,
     testing::{
         record::recovery,
         snapshot::{self, addr, policy},
@@ -27,7 +27,7 @@ use baton_core::{
     throttle::Past,
     time::Mono,
 };
-use baton_engine::{facts::History, ports::Clock, turns::AT_ONCE};
+use baton_engine::{facts::History, ports::Clock, turns::CONCURRENT_RECOVERIES_MAX};
 use tokio::time::{Duration, Instant, sleep};
 
 use task::{SURE_MS, Task};
@@ -143,8 +143,8 @@ async fn recovery_waits_for_a_permit_and_releases_it_while_blocked_on_servers() 
     let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());
     task.world.saves.store(true, Ordering::Relaxed);
     task.look(3).await;
-    let ask = |task: &Task, number| task.world.turns.ask(&key(number), 0, task.world.now());
-    let mut turns: Vec<_> = (0..AT_ONCE).map(|number| ask(&task, number).unwrap()).collect();
+    let ask = |task: &Task, number| task.world.turns.try_acquire(&key(number), 0, task.world.now());
+    let mut turns: Vec<_> = (0..CONCURRENT_RECOVERIES_MAX).map(|number| ask(&task, number).unwrap()).collect();
     task.servers.fail("p", FailureKind::Refused);
     ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
     task.look(20).await;
@@ -233,7 +233,7 @@ async fn max_connections_is_raised_by_a_bounded_amount_for_rejected_receivers() 
     assert_eq!(allowed(&task), [10; 6], "the total increase is limited");
 }
 
-fn request(candidate: Option<ServerAddr>, switchover: Option<Wish>) -> Request {
+fn request(candidate: Option<ServerAddr>, switchover: Option<SwitchoverOptions>) -> Request {
     Request {
         requested_by: String::new(),
         record: "drill".to_owned(),
@@ -267,8 +267,8 @@ async fn moved_for(ask: impl FnOnce(&mut History)) -> Task {
     task
 }
 
-fn options(patience_ms: u64) -> Wish {
-    Wish { dry_run: false, max_block_ms: 3000, patience_ms }
+fn options(patience_ms: u64) -> SwitchoverOptions {
+    SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms }
 }
 
 async fn moved_for_a_switchover() -> Task {

@@ -9,7 +9,7 @@ use baton_core::{
     id::{ClusterKey, Epoch, ServerAddr},
     membership::Membership,
     observation::{Failure, FailureKind, Observation},
-    recovery::{Hold, Recovery},
+    recovery::{JobReservation, Recovery},
     status::ClusterView,
     step::Action,
     testing::snapshot::{self, addr, policy},
@@ -18,10 +18,10 @@ use baton_core::{
 use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
     facts::{Desired, History},
-    picture::{Ask, Picture},
+    picture::{ClusterState, StateRequest},
     ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
-    turns::{Turn, Turns},
-    watching::Watching,
+    turns::{RecoveryLimiter, RecoveryPermit},
+    watching::ClusterProbeSchedule,
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -51,7 +51,7 @@ pub struct World {
     /// Whether persisting the set of semi-sync replicas succeeds.
     pub keeps: AtomicBool,
     pub members: Mutex<Option<Membership>>,
-    pub turns: Turns,
+    pub turns: RecoveryLimiter,
 }
 
 impl Clock for World {
@@ -85,8 +85,8 @@ impl Servers for World {
 }
 
 impl Journal for World {
-    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
-        self.turns.ask(cluster, priority, now)
+    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
+        self.turns.try_acquire(cluster, priority, now)
     }
     async fn begin(&self, _: &Recovery) -> Result<(), JournalError> {
         self.begun.fetch_add(1, Ordering::Relaxed);
@@ -102,7 +102,7 @@ impl Journal for World {
             false => Err(JournalError::Lost("another executor".to_owned())),
         }
     }
-    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         self.left.lock().unwrap().take().ok_or_else(|| JournalError::Lost("not here".to_owned()))
     }
 
@@ -125,12 +125,12 @@ impl Journal for World {
 pub struct Task {
     pub world: Arc<World>,
     pub servers: snapshot::Cluster,
-    pub looks: mpsc::Sender<(ServerAddr, baton_core::observation::Look)>,
+    pub looks: mpsc::Sender<(ServerAddr, baton_core::observation::ProbeResult)>,
     pub history: watch::Sender<History>,
     pub desired: watch::Sender<Desired>,
     pub view: watch::Receiver<Option<ClusterView>>,
-    pub watching: watch::Receiver<Watching>,
-    pub asks: mpsc::Sender<Ask>,
+    pub watching: watch::Receiver<ClusterProbeSchedule>,
+    pub asks: mpsc::Sender<StateRequest>,
 }
 
 impl Task {
@@ -158,7 +158,7 @@ impl Task {
             left: Mutex::default(),
             keeps: AtomicBool::default(),
             members: Mutex::default(),
-            turns: Turns::default(),
+            turns: RecoveryLimiter::default(),
         });
         let mut policy = policy();
         policy.servers = servers.names().iter().map(|name| (addr(name), Default::default())).collect();
@@ -169,7 +169,7 @@ impl Task {
         let (looks, looks_receiver) = mpsc::channel(64);
         let (asks, asks_receiver) = mpsc::channel(1);
         let (view_sender, view) = watch::channel(None);
-        let (watching_sender, watching) = watch::channel(Watching::default());
+        let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
         let inputs =
             Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
@@ -197,7 +197,7 @@ impl Task {
     }
 
     /// Requests a copy of the task's current state.
-    pub async fn picture(&self) -> Arc<Picture> {
+    pub async fn picture(&self) -> Arc<ClusterState> {
         let (ask, answer) = oneshot::channel();
         self.asks.send(ask).await.unwrap();
         answer.await.unwrap()

@@ -24,11 +24,11 @@ mod servers;
 use baton_core::{
     id::Epoch,
     policy::{Policy, PromotionRule},
-    prognosis::{Deed, Prognosis},
+    prognosis::{FailurePrediction, PredictedAction},
     recovery::Phase,
     snapshot::Snapshot,
 };
-use baton_engine::{facts::History, foresee, picture::Picture};
+use baton_engine::{facts::History, foresee, picture::ClusterState};
 use proptest::prelude::*;
 
 use fleet::{Server, World, addr, policy};
@@ -78,12 +78,12 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
 }
 
 /// Returns the prediction for the primary's death, and whether the status reports the cluster as ready for a failover.
-fn predict(snapshot: Snapshot, policy: &Policy) -> (Prognosis, bool) {
+fn predict(snapshot: Snapshot, policy: &Policy) -> (FailurePrediction, bool) {
     let history = History::default();
-    let view = foresee::decided(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
+    let view = foresee::decide_without_requests(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
     let ready = view.readiness.ready;
-    let picture = Picture::new(snapshot, policy.clone(), history, Some(view));
-    (foresee::kill(&picture, &addr(0)).unwrap(), ready)
+    let picture = ClusterState::new(snapshot, policy.clone(), history, Some(view));
+    (foresee::predict_failure(&picture, &addr(0)).unwrap(), ready)
 }
 
 proptest! {
@@ -102,7 +102,7 @@ proptest! {
         let record = machine.record();
         let promoted = record.new_primary.as_ref().filter(|_| record.phase == Phase::Succeeded);
         prop_assert_eq!(prediction.would_promote.as_ref(), promoted, "{:?}\n{:?}\n{}", prediction, record, world.log.join("\n"));
-        prop_assert_eq!(prediction.does == Deed::FailsOver, promoted.is_some());
+        prop_assert_eq!(prediction.does == PredictedAction::FailsOver, promoted.is_some());
         prop_assert_eq!(ready, promoted.is_some(), "{:?}", prediction);
         for one in prediction.replicas.iter().filter(|one| !one.fate.starts_with("would not be changed")) {
             let lost = record.lost_replicas.contains(&one.server);

@@ -6,7 +6,7 @@ use baton_core::{
     policy::Policy,
     snapshot::Snapshot,
 };
-use baton_engine::{decide::Next, facts::History, foresee::decided};
+use baton_engine::{decide::Next, facts::History, foresee::decide_without_requests};
 
 use crate::{
     notation::{Line, Scenario},
@@ -31,7 +31,7 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
 /// candidate.
 fn failover(scenario: &Scenario, snapshot: Snapshot, policy: &Policy) -> Result<(), String> {
     let [wanted, reasons @ ..] = scenario.lines("failover") else { return Ok(()) };
-    let (_, decision) = decided(policy, &History::default(), (Epoch(1), None), snapshot);
+    let (_, decision) = decide_without_requests(policy, &History::default(), (Epoch(1), None), snapshot);
     let readiness = decision.view.readiness;
     let found = match decision.next {
         Next::Failover(_) => "begins".to_owned(),

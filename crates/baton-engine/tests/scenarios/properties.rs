@@ -131,7 +131,7 @@ proptest! {
             prop_assert!(state.mute_looks >= 2);
             // The probes of the primary and of at least one replica are newer than any pause of the operator, and than
             // the primary's last sign of life.
-            prop_assert!(state.looked_at() >= Some(snapshot.watching_since));
+            prop_assert!(state.probed_at() >= Some(snapshot.watching_since));
             let since = state.mute_since.unwrap();
             let witness = |name: &&str| {
                 let state = &snapshot.servers[&addr(name)];

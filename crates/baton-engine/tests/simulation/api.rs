@@ -13,12 +13,12 @@ use baton_core::{
     election::{Claim, Input, Record as Lease, Timing, Version},
     id::{Epoch, ServerAddr},
     membership::Membership,
-    recovery::{Hold, Part, Phase, Recovery},
+    recovery::{FailedRole, JobReservation, Phase, Recovery},
     relocation::hold::Earlier,
     request::Request,
     rules::{Rule, holds},
     snapshot::workload::Recorded,
-    switchover::{Checked, Wish},
+    switchover::{Checked, SwitchoverOptions},
     throttle::Past,
 };
 use baton_engine::{facts::History, ports::JournalError};
@@ -89,7 +89,7 @@ pub fn is_job(executor: &str) -> bool {
 
 impl Stored {
     /// Returns the record's reservation for a Job, which keeps the leader from resuming it.
-    pub fn hold(&self) -> Option<Hold> {
+    pub fn hold(&self) -> Option<JobReservation> {
         let status = self.status.as_ref()?;
         status.job.as_ref().filter(|job| job.problem.is_empty())?;
         let patience_ms = match status.executor.as_str() {
@@ -99,7 +99,7 @@ impl Stored {
             _ => return None,
         };
         let version = self.version.to_string();
-        Some(Hold { version, patience_ms, reason: format!("the Job of {} is not there", status.record) })
+        Some(JobReservation { version, patience_ms, reason: format!("the Job of {} is not there", status.record) })
     }
 }
 
@@ -140,7 +140,7 @@ impl Api {
     }
 
     /// Creates a user's request for a failover or a switchover.
-    pub fn ask(&mut self, candidate: Option<ServerAddr>, switchover: Option<Wish>) {
+    pub fn ask(&mut self, candidate: Option<ServerAddr>, switchover: Option<SwitchoverOptions>) {
         self.writes += 1;
         // The write counter makes the name unique.
         let number = self.writes;
@@ -310,7 +310,8 @@ impl Api {
     }
 
     fn newest_first(&self) -> Vec<(&String, &Stored)> {
-        let of_primary = |stored: &Stored| stored.status.as_ref().is_none_or(|status| status.part == Part::Primary);
+        let of_primary =
+            |stored: &Stored| stored.status.as_ref().is_none_or(|status| status.part == FailedRole::Primary);
         let mut all: Vec<_> = self.records.iter().filter(|(_, stored)| of_primary(stored)).collect();
         all.sort_by_key(|(_, stored)| std::cmp::Reverse(stored.status.as_ref().map(|status| status.epoch)));
         all
@@ -326,7 +327,7 @@ impl Api {
                 name: name.clone(),
                 phase: status.phase,
                 age_ms: now - stored.created,
-                acknowledged: status.cause.hands_over(),
+                acknowledged: status.cause.is_switchover(),
                 made: status.new_primary.clone(),
                 old: Some(status.old_primary.clone()),
                 reopened: status.cause.reopens(),
@@ -345,7 +346,7 @@ impl Api {
 
     /// Adds the relocation records to `history`.
     fn relocations(&self, now: u64, history: &mut History) {
-        let of_intermediate = |status: &&Recovery| status.part == Part::IntermediatePrimary;
+        let of_intermediate = |status: &&Recovery| status.part == FailedRole::IntermediatePrimary;
         for stored in self.records.values() {
             let Some(status) = stored.status.as_ref().filter(of_intermediate) else { continue };
             if !status.phase.finished() {

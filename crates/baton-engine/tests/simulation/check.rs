@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use baton_core::{
     id::ServerAddr,
     observation::Receiver,
-    recovery::{Part, Phase, Recovery},
+    recovery::{FailedRole, Phase, Recovery},
     status::ClusterView,
 };
 
@@ -41,7 +41,7 @@ pub fn always(state: &mut State) {
 fn check_record_messages(state: &mut State, of: fn(&Recovery) -> bool) {
     let silent = |record: &&Recovery| {
         let given_up = matches!(record.phase, Phase::Failed | Phase::Refused) && record.message.is_empty();
-        let unjudged = record.part == Part::Primary && record.lost.is_none();
+        let unjudged = record.part == FailedRole::Primary && record.lost.is_none();
         let promoted = record.phase.promoted() && !record.cause.reopens();
         given_up || promoted && (record.candidates.is_empty() || unjudged)
     };

@@ -9,7 +9,7 @@ use baton_core::{
     gtid::GtidSet,
     observation::Receiver,
     rebuild::{Copying, Facts, Plan},
-    recovery::{Part, Recovery},
+    recovery::{FailedRole, Recovery},
     rules::{Rule, holds},
 };
 
@@ -231,7 +231,7 @@ impl State {
     /// Returns the name of the newest record that replaced this server as the primary.
     fn failover_that_replaced(&self, index: usize) -> Option<String> {
         let replaced = |record: &&Recovery| {
-            let promoted = record.part == Part::Primary && record.phase.promoted() && !record.cause.reopens();
+            let promoted = record.part == FailedRole::Primary && record.phase.promoted() && !record.cause.reopens();
             promoted && index_of(&record.old_primary) == index
         };
         let records = self.api.records.values().filter_map(|stored| stored.status.as_ref());

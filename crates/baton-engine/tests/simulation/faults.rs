@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use baton_core::{
     id::{Epoch, ServerAddr},
     observation::Receiver,
-    recovery::Part,
+    recovery::FailedRole,
 };
 
 use super::{
@@ -175,7 +175,7 @@ impl State {
     pub fn primary(&self) -> usize {
         let promoted = self.api.records.values().filter_map(|stored| stored.status.as_ref());
         let newest = promoted
-            .filter(|record| record.part == Part::Primary && record.phase.promoted())
+            .filter(|record| record.part == FailedRole::Primary && record.phase.promoted())
             .max_by_key(|record| record.epoch);
         let unrecorded = self.opened_unrecorded(newest.map_or(Epoch(0), |record| record.epoch));
         unrecorded.unwrap_or_else(|| newest.and_then(|record| record.new_primary.as_ref()).map_or(0, index_of))

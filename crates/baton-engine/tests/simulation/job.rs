@@ -3,11 +3,11 @@
 
 use std::sync::{Arc, Mutex};
 
-use baton_core::{claim::Right, election::Timing, policy::Policy, recovery::Recovery};
+use baton_core::{claim::ExecutorLease, election::Timing, policy::Policy, recovery::Recovery};
 use baton_engine::{
-    carry::Carrier,
+    carry::JobExecutor,
     ports::{Clock, Journal, JournalError},
-    watching::Watching,
+    watching::ClusterProbeSchedule,
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -62,17 +62,17 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     let gate = Arc::new(Gate::default());
     let ports = Arc::new(Ports::new(Arc::clone(&sim), Arc::clone(&process)));
     let (looks, seen) = mpsc::channel(PROBE_QUEUE);
-    let (watching_sender, watching) = watch::channel(Watching::default());
+    let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
     sim.with(|state| {
         state.spec_changes().write(&mut policy);
         policy.rebuilding = state.api.quarantine.unusable(state.api.primary.as_ref());
     });
-    let mut carrier = Carrier::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
+    let mut carrier = JobExecutor::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
     carrier.restore_workload(sim.with(|state| state.api.workload.clone()).as_ref());
     let mut tasks = Vec::new();
     let mut paces = Vec::new();
     for server in &sim.with(|state| state.probed(&policy)) {
-        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &Watching::default()));
+        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &ClusterProbeSchedule::default()));
         let probe = probes::watch(Arc::clone(&sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
         tasks.push(spawn(&sim, &gate, probe));
         paces.push((server.clone(), pace));
@@ -112,13 +112,13 @@ async fn await_exit(process: &Process, gate: &Gate, fault: JobFault, mut ends: w
 }
 
 /// Main task of the Job: takes the executor lease, and runs the recovery while renewing the lease.
-async fn work(ports: Arc<Ports>, mut carrier: Carrier<Ports>, record: String, ended: watch::Sender<bool>) {
+async fn work(ports: Arc<Ports>, mut carrier: JobExecutor<Ports>, record: String, ended: watch::Sender<bool>) {
     let claimed = carrier.observe(Box::pin(take(&ports, &record))).await;
     if let Some((recovery, right)) = claimed {
         let carried = tokio::select! {
             biased;
             () = renew_lease(&ports, &record, right) => None,
-            carried = carrier.carry(recovery) => carried.ok(),
+            carried = carrier.execute(recovery) => carried.ok(),
         };
         let phase = carried.map(|record| record.phase);
         ports
@@ -129,7 +129,7 @@ async fn work(ports: Arc<Ports>, mut carrier: Carrier<Ports>, record: String, en
 }
 
 /// Waits until the record is handed over, and takes its executor lease. Returns `None` if there is nothing to do.
-async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
+async fn take(ports: &Ports, record: &str) -> Option<(Recovery, ExecutorLease)> {
     loop {
         let name = record.to_owned();
         let read = ports.sim.call(ports.process.operator, move |api: &mut Api, _| api.read(&name)).await;
@@ -142,7 +142,7 @@ async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
             if found.executor.is_empty()
                 && let Ok(recovery) = ports.claim(record, &ports.process.identity, None).await
             {
-                let right = Right::claimed(Timing::FAST, started, ports.now());
+                let right = ExecutorLease::claimed(Timing::FAST, started, ports.now());
                 *ports.process.leader_until.lock().unwrap() = right.until();
                 return (!recovery.phase.finished()).then_some((recovery, right));
             }
@@ -152,7 +152,7 @@ async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
 }
 
 /// Renews the executor lease until it is lost or expires.
-async fn renew_lease(ports: &Ports, record: &str, mut right: Right) {
+async fn renew_lease(ports: &Ports, record: &str, mut right: ExecutorLease) {
     let identity = &ports.process.identity;
     loop {
         ports.sleep_ms(Timing::FAST.retry_ms()).await;

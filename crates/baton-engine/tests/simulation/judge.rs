@@ -5,7 +5,7 @@ use baton_core::{
     analysis::Code,
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
-    recovery::{Part, Phase, Recovery},
+    recovery::{FailedRole, Phase, Recovery},
     status::ClusterView,
 };
 use baton_engine::ports::JournalError;
@@ -51,7 +51,7 @@ impl State {
     pub fn began(&mut self, operator: usize, isolated: bool, recovery: &Recovery, result: &Result<(), JournalError>) {
         let (record, executor) = (recovery.record.clone(), recovery.executor.clone());
         self.log_event(|| format!("{executor} begins {record} for {}: {result:?}", recovery.old_primary));
-        if result.is_err() || recovery.part == Part::IntermediatePrimary {
+        if result.is_err() || recovery.part == FailedRole::IntermediatePrimary {
             return;
         }
         if recovery.phase != Phase::Pending {
@@ -63,7 +63,7 @@ impl State {
         if before == Some(executor) {
             self.fleet.fail(|| format!("I7: recovery {record} was started twice by the same executor"));
         }
-        if before.is_some() || recovery.cause.is_forced() || recovery.cause.hands_over() {
+        if before.is_some() || recovery.cause.is_forced() || recovery.cause.is_switchover() {
             return;
         }
         let old = index_of(&recovery.old_primary);
@@ -119,7 +119,7 @@ impl State {
         let stored = self.api.records.values().filter(|stored| recent(stored.created));
         let all = stored.filter_map(|stored| stored.status.as_ref());
         let promoted =
-            all.filter(|record| record.phase.promoted() && !record.cause.reopens() && !record.cause.hands_over());
+            all.filter(|record| record.phase.promoted() && !record.cause.reopens() && !record.cause.is_switchover());
         let promoted: Vec<_> = promoted.collect();
         let server = &self.fleet.servers[index_of(&begun.old_primary)];
         let gone = server.power == Power::Dead || server.died_at.is_some_and(|at| at + GONE_MS > self.fleet.now);

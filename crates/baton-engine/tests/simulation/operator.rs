@@ -21,7 +21,7 @@ use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
     facts::{Desired, History},
     rebuild,
-    watching::Watching,
+    watching::ClusterProbeSchedule,
 };
 use futures::FutureExt;
 use tokio::{
@@ -193,7 +193,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     let (history, history_receiver) = watch::channel(history);
     let (looks, looks_receiver) = mpsc::channel(PROBE_QUEUE);
     let (view_sender, mut view) = watch::channel(None);
-    let (watching_sender, watching) = watch::channel(Watching::default());
+    let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
     let ports = Arc::new(Ports::new(Arc::clone(sim), Arc::clone(&process)));
     let inputs = Inputs {
         looks: looks_receiver,
@@ -221,7 +221,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     ]);
     let mut paces = Vec::new();
     for server in &probed {
-        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &Watching::default()));
+        let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &ClusterProbeSchedule::default()));
         let probe = probes::watch(Arc::clone(sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
         tasks.push(spawn(sim, gate, probe));
         paces.push((server.clone(), pace));

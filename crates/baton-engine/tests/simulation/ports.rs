@@ -8,7 +8,7 @@ use std::{
 use baton_core::{
     id::ServerAddr,
     membership::Membership,
-    recovery::{Hold, Part, Phase, Recovery},
+    recovery::{FailedRole, JobReservation, Phase, Recovery},
     request::Request,
     snapshot::{scope::Scope, workload::Recorded},
     status::{ClusterView, Role},
@@ -112,7 +112,7 @@ impl Ports {
 
     async fn win(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let (name, epoch) = (recovery.record.clone(), recovery.epoch);
-        if recovery.part == Part::IntermediatePrimary {
+        if recovery.part == FailedRole::IntermediatePrimary {
             return self.call("the epoch", move |api, _| api.still(epoch)).await?;
         }
         let read = name.clone();
@@ -231,8 +231,10 @@ impl Journal for Ports {
         let read = name.clone();
         let isolated = self.sim.with(|state| state.is_isolated(self.process.operator, &recovery.old_primary));
         match recovery.part {
-            Part::Primary => self.call("the cluster", move |api, _| api.may_win(&read, epoch)).await?.map(drop)?,
-            Part::IntermediatePrimary => self.call("the cluster", move |api, _| api.still(epoch)).await??,
+            FailedRole::Primary => {
+                self.call("the cluster", move |api, _| api.may_win(&read, epoch)).await?.map(drop)?
+            }
+            FailedRole::IntermediatePrimary => self.call("the cluster", move |api, _| api.still(epoch)).await??,
         }
         let create = move |api: &mut Api, now| {
             api.create(&name, now);
@@ -254,7 +256,7 @@ impl Journal for Ports {
         self.call("the records", |api, now| api.history(now)).await
     }
 
-    async fn claim(&self, name: &str, executor: &str, over: Option<&Hold>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, name: &str, executor: &str, over: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         let read = name.to_owned();
         let found = self.call("the record", move |api, _| api.records.get(&read).cloned()).await?;
         let (hold, found) = (found.as_ref().and_then(Stored::hold), found.and_then(|stored| stored.status));

@@ -5,11 +5,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use baton_core::{
     id::ServerAddr,
-    observation::{Commits, Failure, FailureKind, Look, Observation},
+    observation::{Commits, Failure, FailureKind, Observation, ProbeResult},
     policy::Policy,
     time::Mono,
 };
-use baton_engine::watching::Watching;
+use baton_engine::watching::ClusterProbeSchedule;
 use tokio::sync::{mpsc, watch};
 
 use super::{
@@ -42,7 +42,7 @@ pub struct ProbeSchedule {
 }
 
 impl ProbeSchedule {
-    pub fn of(addr: &ServerAddr, watching: &Watching) -> Self {
+    pub fn of(addr: &ServerAddr, watching: &ClusterProbeSchedule) -> Self {
         Self {
             interval_ms: watching.servers.get(addr).copied().unwrap_or(100),
             answer_ms: watching.answer_ms.max(100),
@@ -62,7 +62,7 @@ struct FullProbe {
 impl FullProbe {
     /// Makes a probe report the values of the last full probe, as a real one does. With `slow`, every probe of the
     /// primary is a full one. The first probe on a new connection always is.
-    fn fill(&mut self, result: &mut Look, held: bool, slow: bool) {
+    fn fill(&mut self, result: &mut ProbeResult, held: bool, slow: bool) {
         let Ok(seen) = result else {
             *self = Self::default();
             return;
@@ -76,7 +76,10 @@ impl FullProbe {
 
 /// Forwards the engine's probe schedule to the probe loops. Each loop has its own channel, because tokio wakes the
 /// receivers of a shared channel in a random order that the seed does not control.
-pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(ServerAddr, watch::Sender<ProbeSchedule>)>) {
+pub async fn set_pace(
+    mut watching: watch::Receiver<ClusterProbeSchedule>,
+    paces: Vec<(ServerAddr, watch::Sender<ProbeSchedule>)>,
+) {
     while watching.changed().await.is_ok() {
         let wanted = watching.borrow_and_update().clone();
         for (addr, pace) in &paces {
@@ -110,7 +113,7 @@ pub async fn watch(
     process: Arc<Process>,
     addr: ServerAddr,
     mut paces: watch::Receiver<ProbeSchedule>,
-    results: mpsc::Sender<(ServerAddr, Look)>,
+    results: mpsc::Sender<(ServerAddr, ProbeResult)>,
 ) {
     // Do not probe the address of a pod that does not exist yet.
     while !is_outside(&addr) && sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
@@ -169,7 +172,7 @@ async fn await_next_probe(
     }
 }
 
-async fn probe(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u64) -> Look {
+async fn probe(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u64) -> ProbeResult {
     let operator = process.operator;
     let began = process.clock(sim.now());
     let (there_ms, back_ms) = sim.with(|state| {
@@ -200,7 +203,7 @@ async fn probe(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: 
 }
 
 /// Returns a server's response to a probe, or `None` if no response arrives.
-fn respond(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
+fn respond(state: &State, operator: usize, addr: &ServerAddr) -> Option<ProbeResult> {
     if is_outside(addr) {
         return Some(failure_at(addr)).filter(|kind| *kind != FailureKind::Silent).map(|kind| Err(failure(kind)));
     }

@@ -1,7 +1,7 @@
 //! Checks that Baton's reports are true: `FailoverReady` before a failure (I13), and "nothing was lost" in the record
 //! after it.
 
-use baton_core::recovery::{Loss, Part, Recovery};
+use baton_core::recovery::{FailedRole, Loss, Recovery};
 
 use super::{
     check::leader_view,
@@ -83,7 +83,7 @@ impl State {
     /// row.
     pub fn check_reported_loss(&mut self) {
         let lossless = |record: &&Recovery| {
-            record.part == Part::Primary && record.phase.promoted() && record.lost == Some(Loss::None)
+            record.part == FailedRole::Primary && record.phase.promoted() && record.lost == Some(Loss::None)
         };
         let Some(record) = self.api.newest().filter(lossless) else { return };
         let Some(server) = record.new_primary.as_ref().map(|addr| &self.fleet.servers[index_of(addr)]) else { return };

@@ -7,7 +7,7 @@ use baton_core::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::Observation,
-    rebuild::{Copying, Plan, Rebuild, Seen},
+    rebuild::{CloneProbe, Copying, Plan, Rebuild},
     status::{ClusterView, Quarantined},
     time::Mono,
 };
@@ -197,10 +197,10 @@ impl RebuildPort for Ports {
         Ok(seen)
     }
 
-    async fn inspect(&self, session: &mut Connection, _: Option<&GtidSet>) -> Result<Seen, String> {
+    async fn inspect(&self, session: &mut Connection, _: Option<&GtidSet>) -> Result<CloneProbe, String> {
         let answer = self.step(session, CloneStatement::Facts).await?;
         let Response::Facts(facts) = answer else { panic!("expected facts, got {answer:?}") };
-        Ok(Seen { look: *self.probe(session).await?, facts: *facts })
+        Ok(CloneProbe { look: *self.probe(session).await?, facts: *facts })
     }
 
     async fn clone_status(&self, session: &mut Connection) -> Result<Option<Copying>, String> {

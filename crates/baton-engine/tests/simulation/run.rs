@@ -83,12 +83,12 @@ fn outcome(sim: &Sim, why_not: Option<String>) -> Outcome {
         Outcome {
             failure: state.fleet.broken.clone(),
             failovers: records()
-                .filter(|it| it.phase.promoted() && !it.cause.reopens() && !it.cause.hands_over())
+                .filter(|it| it.phase.promoted() && !it.cause.reopens() && !it.cause.is_switchover())
                 .count(),
             stalled: records()
                 .filter(|it| it.phase.promoted() && it.cause.analysis == Code::StalledPrimary.name())
                 .count(),
-            handed_over: records().filter(|it| it.phase.promoted() && it.cause.hands_over()).count(),
+            handed_over: records().filter(|it| it.phase.promoted() && it.cause.is_switchover()).count(),
             reopened: records().filter(|it| it.phase.promoted() && it.cause.reopens()).count(),
             given_up: records().filter(|it| matches!(it.phase, Phase::Failed | Phase::Refused)).count(),
             acknowledged: state.fleet.confirmed_count,

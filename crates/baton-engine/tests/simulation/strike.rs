@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use baton_core::{gtid::GtidSet, id::ServerAddr, switchover::Wish};
+use baton_core::{gtid::GtidSet, id::ServerAddr, switchover::SwitchoverOptions};
 
 use super::{
     faults::{Direction, Kind},
@@ -48,7 +48,7 @@ impl State {
                 self.api.ask(candidate, None);
             }
             Kind::SwitchOver(candidate) => {
-                let wish = Wish { dry_run: false, max_block_ms: 2000, patience_ms: 3000 };
+                let wish = SwitchoverOptions { dry_run: false, max_block_ms: 2000, patience_ms: 3000 };
                 let candidate = self.asked(candidate);
                 self.api.ask(candidate, Some(wish));
             }

@@ -138,7 +138,7 @@ pub fn start_replication(version: Version) -> String {
 
 /// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.
 #[must_use]
-pub fn forget_source(version: Version, channel: &str) -> String {
+pub fn reset_replica(version: Version, channel: &str) -> String {
     match version.flavor {
         Flavor::MariaDb => format!("RESET SLAVE{} ALL", connection(channel)),
         Flavor::MySql => format!("RESET {} ALL{}", replica(version), for_channel(version, channel)),
@@ -399,3 +399,7 @@ pub fn net_timeout(version: Version, seconds: u64) -> String {
 /// Sets `gtid_slave_pos` so that a former MariaDB primary replicates from the end of its own binary log. MariaDB starts
 /// at the applier's last position, and a server that has only been a primary has no such position.
 pub const MARIADB_START_AT_OWN_END: &str = "SET GLOBAL gtid_slave_pos = @@global.gtid_current_pos";
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::reset_replica as forget_source;

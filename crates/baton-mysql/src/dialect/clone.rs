@@ -11,10 +11,10 @@ use baton_core::{
 };
 
 /// Selects the global settings that must be equal on the donor and the recipient.
-pub const ALIKE: &str = "SELECT @@innodb_page_size AS innodb_page_size, @@character_set_server AS character_set_server, \
+pub const MATCHING_SETTINGS: &str = "SELECT @@innodb_page_size AS innodb_page_size, @@character_set_server AS character_set_server, \
                          @@collation_server AS collation_server, @@lower_case_table_names AS lower_case_table_names";
 /// Column names of the settings that must be equal on the donor and the recipient.
-pub const ALIKE_NAMES: [&str; 4] =
+pub const MATCHING_SETTING_NAMES: [&str; 4] =
     ["innodb_page_size", "character_set_server", "collation_server", "lower_case_table_names"];
 
 /// SQL condition that is true if `super_read_only` is on, comes from the server's startup configuration, and has not
@@ -42,7 +42,7 @@ pub fn binlog_status(version: Version) -> &'static str {
 }
 
 /// Selects one non-InnoDB table. `CLONE` leaves such tables empty on the recipient.
-pub const FOREIGN: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
+pub const NON_INNODB_TABLE: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
                            WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' AND TABLE_SCHEMA NOT IN \
                            ('mysql', 'sys', 'performance_schema', 'information_schema') LIMIT 1";
 
@@ -67,7 +67,7 @@ pub struct Guard<'a> {
 
 /// Parameters of a clone operation.
 #[derive(Debug)]
-pub struct Copy<'a> {
+pub struct CloneParams<'a> {
     /// Address of the donor.
     pub donor: &'a ServerAddr,
     /// User name on the donor.
@@ -93,7 +93,7 @@ pub struct Copy<'a> {
 /// `super_read_only` is off. `@baton_rebuild` is set if the first check passed, which means that settings may have
 /// changed.
 #[must_use]
-pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
+pub fn begin(guard: &Guard<'_>, copy: &CloneParams<'_>) -> Vec<String> {
     let Guard { uuid, extra, allowed } = guard;
     let donor = copy.donor;
     let list = quote(&format!("{}:{}", donor.host(), donor.port()));
@@ -144,7 +144,7 @@ fn only_if(all: &str, value: &str) -> String {
 pub const TOUCHED: &str = "SELECT @baton_rebuild IS NOT NULL AS touched";
 
 /// Selects `super_read_only`.
-pub const CLOSED: &str = "SELECT @@global.super_read_only AS closed";
+pub const SUPER_READ_ONLY: &str = "SELECT @@global.super_read_only AS closed";
 
 /// Builds the statement that reverts the settings after a refused clone. It turns `super_read_only` back on. In the
 /// session that ran [`begin`], it also restores `offline_mode`. It has no effect on a server with another UUID, or on
@@ -163,7 +163,14 @@ pub const REFUSED: u16 = 1242;
 /// MySQL error number for a clone that completed when no supervisor process restarted `mysqld`.
 pub const NOT_RESTARTED: u16 = 3707;
 
-/// Converts a row of [`ALIKE`] to a map from setting name to value.
+/// Converts a row of [`MATCHING_SETTINGS`] to a map from setting name to value.
 pub fn alike<'a>(text: impl Fn(&'static str) -> Option<String> + 'a) -> BTreeMap<String, String> {
-    ALIKE_NAMES.into_iter().map(|name| (name.to_owned(), text(name).unwrap_or_default())).collect()
+    MATCHING_SETTING_NAMES.into_iter().map(|name| (name.to_owned(), text(name).unwrap_or_default())).collect()
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    CloneParams as Copy, MATCHING_SETTING_NAMES as ALIKE_NAMES, MATCHING_SETTINGS as ALIKE,
+    NON_INNODB_TABLE as FOREIGN, SUPER_READ_ONLY as CLOSED,
+};

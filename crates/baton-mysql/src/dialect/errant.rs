@@ -7,7 +7,7 @@ use baton_core::{gtid::GtidSet, version::Version};
 /// because they only stopped as a result of another worker's failure.
 #[must_use]
 pub fn failed(version: Version) -> String {
-    let column = if version.tells_what_is_applied() { "APPLYING_TRANSACTION" } else { "LAST_SEEN_TRANSACTION" };
+    let column = if version.shows_applying_transaction() { "APPLYING_TRANSACTION" } else { "LAST_SEEN_TRANSACTION" };
     format!(
         "SELECT {column} AS name FROM performance_schema.replication_applier_status_by_worker \
          WHERE LAST_ERROR_NUMBER NOT IN (0, 3030)"
@@ -36,7 +36,7 @@ pub fn empty(set: &GtidSet) -> String {
 }
 
 /// Cleans up the session after the statements of [`empty`] failed partway.
-pub const EMPTY_NO_MORE: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
+pub const ABORT_INJECTION: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 
 /// Builds the statements that delete all binary logs and GTIDs, and then set `gtid_purged` to `kept`.
 #[must_use]
@@ -68,6 +68,10 @@ pub fn ahead(newest: &str, log: &str) -> Option<u32> {
     let wanted: u32 = log.strip_prefix(name)?.strip_prefix('.')?.parse().ok()?;
     wanted.checked_sub(number.parse().ok()?)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ABORT_INJECTION as EMPTY_NO_MORE;
 
 #[cfg(test)]
 mod tests {

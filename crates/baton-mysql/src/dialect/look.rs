@@ -42,7 +42,7 @@ pub enum Part {
 
 /// The SQL of a probe, with the meaning of each result set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LookText {
+pub struct ProbeSql {
     /// The statements, separated by semicolons.
     pub text: String,
     /// The content of each result set, in order.
@@ -51,7 +51,7 @@ pub struct LookText {
 
 /// Parameters that select the statements of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ask<'a> {
+pub struct ProbeRequest<'a> {
     /// Server version.
     pub version: Version,
     /// Whether `performance_schema` is enabled.
@@ -83,7 +83,7 @@ impl Part {
 
 /// Builds the SQL of a probe.
 #[must_use]
-pub fn look(request: Ask<'_>) -> LookText {
+pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
     let version = request.version;
     let tables = version.has_replication_tables() && request.performance_schema;
     let parts = [
@@ -109,10 +109,10 @@ pub fn look(request: Ask<'_>) -> LookText {
     let wanted = |(wanted, part): (bool, Part)| (wanted && !request.denied.contains(&part)).then_some(part);
     let parts: Vec<_> = parts.into_iter().filter_map(wanted).collect();
     let texts: Vec<_> = parts.iter().map(|part| text(*part, request)).collect();
-    LookText { text: texts.join("; "), parts }
+    ProbeSql { text: texts.join("; "), parts }
 }
 
-fn text(part: Part, request: Ask<'_>) -> String {
+fn text(part: Part, request: ProbeRequest<'_>) -> String {
     let version = request.version;
     match part {
         Part::Pause => format!("DO SLEEP({})", seconds(request.pause_ms.unwrap_or_default())),
@@ -264,3 +264,7 @@ fn commits(version: Version) -> String {
          OR PROCESSLIST_STATE = 'starting' AND PROCESSLIST_INFO LIKE 'commit%')"
     )
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ProbeRequest as Ask, ProbeSql as LookText, probe_sql as look};

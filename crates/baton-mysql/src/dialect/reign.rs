@@ -78,7 +78,7 @@ pub const MARK_NOW: &str = "SET @baton_now = SYSDATE(6)";
 
 /// Builds the statement that stores the deadline for [`unfence`] in the session: `valid_ms` after [`MARK_NOW`].
 #[must_use]
-pub fn note_deadline(valid_ms: u64) -> String {
+pub fn set_deadline(valid_ms: u64) -> String {
     format!(
         "SET @baton_deadline = CAST(@baton_now AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND",
         quote(&seconds(valid_ms))
@@ -104,7 +104,7 @@ pub fn unfence(version: Version) -> String {
     format!("SET {}", names.iter().map(set).collect::<Vec<_>>().join(", "))
 }
 
-/// Builds the statement that tags a session with an epoch, so that [`claimants`] finds it.
+/// Builds the statement that tags a session with an epoch, so that [`epoch_sessions`] finds it.
 #[must_use]
 pub fn mark(epoch: Epoch) -> String {
     format!("SET @baton_epoch = {epoch}")
@@ -119,7 +119,7 @@ pub fn mark(epoch: Epoch) -> String {
 /// MySQL 5.6 and MariaDB offer only the connection attribute `program_name`. That attribute is lost on TLS connections,
 /// because the driver announces it too late.
 #[must_use]
-pub fn claimants(version: Version) -> &'static str {
+pub fn epoch_sessions(version: Version) -> &'static str {
     if version.has_replication_tables() {
         "SELECT t.PROCESSLIST_ID AS id, v.VARIABLE_VALUE AS epoch FROM performance_schema.user_variables_by_thread v \
          JOIN performance_schema.threads t ON t.THREAD_ID = v.THREAD_ID \
@@ -157,7 +157,7 @@ pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 /// `binlog-do-db` and `replicate-do-db` filter a statement by the session's default schema, and pass it if there is
 /// none. With `USE`, they filter `CREATE TABLE` like `CREATE DATABASE`, so a replica gets both statements or neither.
 #[must_use]
-pub fn epoch_table_make() -> [&'static str; 2] {
+pub fn create_epoch_table() -> [&'static str; 2] {
     [
         "CREATE DATABASE IF NOT EXISTS baton",
         "USE baton; CREATE TABLE IF NOT EXISTS baton.epoch (epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY, \
@@ -181,3 +181,7 @@ pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>)
 pub fn kill(id: u64) -> String {
     format!("KILL {id}")
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{create_epoch_table as epoch_table_make, epoch_sessions as claimants, set_deadline as note_deadline};

@@ -1,6 +1,6 @@
 //! Statements that configure semi-sync, for both the source/replica and the master/slave plugins.
 
-use super::{SemiSyncWords, quote, switch};
+use super::{SemiSyncNaming, quote, switch};
 use baton_core::version::{Flavor, Version};
 
 /// Largest semi-sync timeout that the servers accept, in milliseconds. It is effectively infinite.
@@ -9,7 +9,7 @@ const TIMEOUT_MS: u64 = u64::MAX;
 /// Builds the statements that enable or disable semi-sync on the source side. The required number of ACKs is set before
 /// semi-sync is enabled.
 #[must_use]
-pub fn source(naming: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<String> {
+pub fn source(naming: SemiSyncNaming, on: bool, wait_count: Option<u32>) -> Vec<String> {
     let name = naming.source();
     let count = wait_count.filter(|_| on).map(|count| format!("SET GLOBAL {name}_{} = {count}", naming.wait_count()));
     count.into_iter().chain([format!("SET GLOBAL {name}_enabled = {}", switch(on))]).collect()
@@ -17,14 +17,14 @@ pub fn source(naming: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<S
 
 /// Builds the statement that enables or disables semi-sync on the replica side.
 #[must_use]
-pub fn replica(naming: SemiSyncWords, on: bool) -> String {
+pub fn replica(naming: SemiSyncNaming, on: bool) -> String {
     format!("SET GLOBAL {}_enabled = {}", naming.replica(), switch(on))
 }
 
 /// Builds the statements that make semi-sync lossless. `AFTER_SYNC` hides a commit until a replica has it, and the
 /// infinite timeout prevents a fallback to asynchronous replication.
 #[must_use]
-pub fn lasting(naming: SemiSyncWords) -> [String; 2] {
+pub fn lossless(naming: SemiSyncNaming) -> [String; 2] {
     let name = naming.source();
     [format!("SET GLOBAL {name}_wait_point = 'AFTER_SYNC'"), format!("SET GLOBAL {name}_timeout = {TIMEOUT_MS}")]
 }
@@ -32,10 +32,10 @@ pub fn lasting(naming: SemiSyncWords) -> [String; 2] {
 /// Builds the statement that makes commits wait for ACKs even when too few replicas are connected. It can reactivate
 /// semi-sync on a source that had fallen back to asynchronous replication.
 #[must_use]
-pub fn wait_without_replicas(naming: SemiSyncWords) -> String {
+pub fn wait_without_replicas(naming: SemiSyncNaming) -> String {
     let name = match naming {
-        SemiSyncWords::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
-        SemiSyncWords::MasterSlave => "rpl_semi_sync_master_wait_no_slave",
+        SemiSyncNaming::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
+        SemiSyncNaming::MasterSlave => "rpl_semi_sync_master_wait_no_slave",
     };
     format!("SET GLOBAL {name} = ON")
 }
@@ -55,22 +55,26 @@ pub fn empty_commit(version: Version) -> Option<&'static str> {
 
 /// Builds `INSTALL PLUGIN` for the semi-sync source plugin.
 #[must_use]
-pub fn load_source(naming: SemiSyncWords) -> String {
+pub fn load_source(naming: SemiSyncNaming) -> String {
     load(match naming {
-        SemiSyncWords::SourceReplica => ("rpl_semi_sync_source", "semisync_source.so"),
-        SemiSyncWords::MasterSlave => ("rpl_semi_sync_master", "semisync_master.so"),
+        SemiSyncNaming::SourceReplica => ("rpl_semi_sync_source", "semisync_source.so"),
+        SemiSyncNaming::MasterSlave => ("rpl_semi_sync_master", "semisync_master.so"),
     })
 }
 
 /// Builds `INSTALL PLUGIN` for the semi-sync replica plugin.
 #[must_use]
-pub fn load_replica(naming: SemiSyncWords) -> String {
+pub fn load_replica(naming: SemiSyncNaming) -> String {
     load(match naming {
-        SemiSyncWords::SourceReplica => ("rpl_semi_sync_replica", "semisync_replica.so"),
-        SemiSyncWords::MasterSlave => ("rpl_semi_sync_slave", "semisync_slave.so"),
+        SemiSyncNaming::SourceReplica => ("rpl_semi_sync_replica", "semisync_replica.so"),
+        SemiSyncNaming::MasterSlave => ("rpl_semi_sync_slave", "semisync_slave.so"),
     })
 }
 
 fn load((name, file): (&str, &str)) -> String {
     format!("INSTALL PLUGIN {name} SONAME {}", quote(file))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::lossless as lasting;

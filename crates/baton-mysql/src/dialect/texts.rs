@@ -1,10 +1,10 @@
 //! Snapshot tests of the SQL for each relevant server version, so that a changed statement shows up in code review.
 
 use super::{
-    MARK, SemiSyncWords, canary,
+    MARK, SemiSyncNaming, canary,
     change::{self, ChannelTls, Repoint},
-    in_time,
-    look::{Ask, look},
+    deadline_guard,
+    look::{ProbeRequest, probe_sql},
     prepare, reign, semi_sync,
 };
 use baton_core::{
@@ -15,8 +15,8 @@ use baton_core::{
 
 /// Renders the labeled statements for one version, with one statement per line.
 fn texts(version: Version) -> String {
-    let mut lines = vec![("prepare", prepare(version)), ("in time", format!("{MARK}; {}", in_time(1250)))];
-    let request = Ask {
+    let mut lines = vec![("prepare", prepare(version)), ("in time", format!("{MARK}; {}", deadline_guard(1250)))];
+    let request = ProbeRequest {
         version,
         performance_schema: true,
         slow: true,
@@ -27,12 +27,15 @@ fn texts(version: Version) -> String {
         denied: &[],
         semi_sync: &[],
     };
-    lines.push(("look, complete", look(request).text));
-    let known = look(Ask { semi_sync: &["rpl_semi_sync_master_enabled", "rpl_semi_sync_slave_enabled"], ..request });
+    lines.push(("look, complete", probe_sql(request).text));
+    let known = probe_sql(ProbeRequest {
+        semi_sync: &["rpl_semi_sync_master_enabled", "rpl_semi_sync_slave_enabled"],
+        ..request
+    });
     let variables = known.text.split("; ").find(|text| text.contains("@@global.rpl_semi_sync")).unwrap_or_default();
     lines.push(("semi-sync variables whose names are known", variables.to_owned()));
-    let quick = Ask { slow: false, pause_ms: None, performance_schema: false, ..request };
-    lines.push(("look, quick, without performance_schema", look(quick).text));
+    let quick = ProbeRequest { slow: false, pause_ms: None, performance_schema: false, ..request };
+    lines.push(("look, quick, without performance_schema", probe_sql(quick).text));
     lines.extend(replication(version));
     lines.extend(promotion(version));
     let line = |(name, text): (&str, String)| format!("{name}:\n    {}\n", text.replace("; ", ";\n    "));
@@ -70,8 +73,8 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
         ("stop replication", change::stop_replication(version)),
         ("start replication", change::start_replication(version)),
         ("appliers at rest and at work", change::APPLIERS.to_owned()),
-        ("forget source", change::forget_source(version, "")),
-        ("forget source of a channel", change::forget_source(version, "o'ne")),
+        ("forget source", change::reset_replica(version, "")),
+        ("forget source of a channel", change::reset_replica(version, "o'ne")),
         ("wait until applied", change::wait_applied(version, &set, 250)),
         ("repoint", change::repoint(version, &plain, Some(("re'pl", "pass\\'word")))),
         ("repoint a channel with TLS", change::repoint(version, &named, None)),
@@ -86,21 +89,21 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
 
 fn promotion(version: Version) -> Vec<(&'static str, String)> {
     let naming =
-        if version.has_semi_sync_source_words() { SemiSyncWords::SourceReplica } else { SemiSyncWords::MasterSlave };
+        if version.has_semi_sync_source_words() { SemiSyncNaming::SourceReplica } else { SemiSyncNaming::MasterSlave };
     let count = version.has_semi_sync_count().then_some(2);
     let old = ServerAddr::new("db-1.example", 3306).unwrap();
     vec![
         ("semi-sync source on", semi_sync::source(naming, true, count).join("; ")),
         ("semi-sync source off", semi_sync::source(naming, false, None).join("; ")),
         ("semi-sync replica on", semi_sync::replica(naming, true)),
-        ("semi-sync that lasts", semi_sync::lasting(naming).join("; ")),
+        ("semi-sync that lasts", semi_sync::lossless(naming).join("; ")),
         ("semi-sync without replicas", semi_sync::wait_without_replicas(naming)),
         ("semi-sync plugins", [semi_sync::load_source(naming), semi_sync::load_replica(naming)].join("; ")),
         ("offline", reign::offline(version, true).unwrap_or_else(|| "-".to_owned())),
         ("read only", reign::read_only(version)),
         ("administrators only", reign::administrators_only(version).to_owned()),
-        ("claimants", format!("{}; {}", reign::mark(Epoch(7)), reign::claimants(version))),
-        ("note the deadline", format!("{}; {}", reign::MARK_NOW, reign::note_deadline(1250))),
+        ("claimants", format!("{}; {}", reign::mark(Epoch(7)), reign::epoch_sessions(version))),
+        ("note the deadline", format!("{}; {}", reign::MARK_NOW, reign::set_deadline(1250))),
         ("unfence", reign::unfence(version)),
         ("whether clients may write", canary::WRITABLE.to_owned()),
         ("an empty commit", semi_sync::empty_commit(version).unwrap_or("-").to_owned()),

@@ -109,7 +109,8 @@ impl ActionContext<'_> {
     pub(super) async fn inject_empty(&mut self, set: &GtidSet) -> Result<(), Failed> {
         let injected = self.execute("the injection of empty transactions", &errant::empty(set)).await;
         if matches!(injected, Err(Failed::Refused(..))) {
-            self.execute("the ROLLBACK after a failed injection of empty transactions", errant::EMPTY_NO_MORE).await?;
+            self.execute("the ROLLBACK after a failed injection of empty transactions", errant::ABORT_INJECTION)
+                .await?;
         }
         injected
     }

@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use super::super::{account, definition::Definition, login::Trial, look::Beside, options::Account, survey::Survey};
+use super::super::{
+    account, definition::Definition, login::LoginTest, look::CheckResults, options::Account, survey::Survey,
+};
 use baton_core::{id::ServerAddr, snapshot::scope::Scope};
 
 /// Maximum number of cached channel definitions.
@@ -16,7 +18,7 @@ const REPLICATION_GRACE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) scope: Arc<Scope>,
-    checks: BTreeMap<ServerAddr, Beside>,
+    checks: BTreeMap<ServerAddr, CheckResults>,
     /// The last working definition of each channel, by server and channel name. An entry outlives its channel and its
     /// server. A promoted replica drops its channel just before the old primary needs a similar one, and a dead
     /// primary's feed has to be recreated.
@@ -26,7 +28,7 @@ pub(crate) struct Inventory {
 }
 
 impl Inventory {
-    pub(super) fn note(&mut self, addr: &ServerAddr, checks: Beside) {
+    pub(super) fn note(&mut self, addr: &ServerAddr, checks: CheckResults) {
         let before = self.survey(addr).map(|survey| (survey.at, survey.has_epoch_table));
         if let Some(survey) = checks.survey.as_ref().filter(|survey| before.is_none_or(|(at, _)| at != survey.at)) {
             if survey.has_epoch_table && before.is_some_and(|(_, had_table)| !had_table) {
@@ -48,7 +50,7 @@ impl Inventory {
         self.epoch_table_since.retain(|addr, _| keep(addr));
     }
 
-    pub(super) fn checks(&self, addr: &ServerAddr) -> Option<&Beside> {
+    pub(super) fn checks(&self, addr: &ServerAddr) -> Option<&CheckResults> {
         self.checks.get(addr)
     }
 
@@ -62,7 +64,7 @@ impl Inventory {
     }
 
     /// The last result of trying `account` on a server.
-    pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&Trial> {
+    pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&LoginTest> {
         self.checks.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
     }
 

@@ -121,7 +121,7 @@ impl ActionContext<'_> {
                 "the promotion deadline passed while Baton was taking the promotion lock".to_owned(),
             ));
         }
-        self.execute("SET @baton_deadline", &reign::note_deadline(rest_ms)).await?;
+        self.execute("SET @baton_deadline", &reign::set_deadline(rest_ms)).await?;
         self.main.lock = Some(PromotionLock { until: self.started + valid });
         Ok(())
     }
@@ -131,7 +131,8 @@ impl ActionContext<'_> {
     async fn kill_older_sessions(&mut self, epoch: Epoch) -> Result<(), Failed> {
         self.execute("SET @baton_epoch", &reign::mark(epoch)).await?;
         let rows =
-            match self.query("the query for competing promotion sessions", reign::claimants(self.version())).await {
+            match self.query("the query for competing promotion sessions", reign::epoch_sessions(self.version())).await
+            {
                 // Without access to `performance_schema`, rely on the promotion lock alone.
                 Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
                 other => other?,
@@ -204,7 +205,7 @@ impl ActionContext<'_> {
         }
         let mut texts = vec![reign::epoch_write(epoch, &observed.identity.uuid, old_primary)];
         if newest.is_none() {
-            texts.splice(0..0, reign::epoch_table_make().map(str::to_owned));
+            texts.splice(0..0, reign::create_epoch_table().map(str::to_owned));
         }
         self.check_promotion_lock().await?;
         let until = self.until.min(Instant::now() + Duration::from_millis(wait_ms));
@@ -276,7 +277,7 @@ impl ActionContext<'_> {
     /// does not, the statement finishes later in the abandoned session.
     async fn stop_for_promotion(&mut self, epoch: Epoch) -> Result<(), Failed> {
         let (label, text) = ("STOP REPLICA", self.stop_statement(Threads::Both));
-        if !self.version().tells_what_is_applied() {
+        if !self.version().shows_applying_transaction() {
             return self.execute_thread_statement(label, &text).await;
         }
         let mut writer = match self.slot.writer.take() {
@@ -334,7 +335,7 @@ impl ActionContext<'_> {
         };
         let Ok(mut writer) = writer else { return Ok(()) };
         for channel in &observed.channels {
-            let text = format!("{}; {}", reign::mark(epoch), change::forget_source(self.version(), &channel.name));
+            let text = format!("{}; {}", reign::mark(epoch), change::reset_replica(self.version(), &channel.name));
             let late = Instant::now() >= until || self.check_promotion_lock().await.is_err();
             let reset = if late { break } else { writer.change("RESET REPLICA ALL", &text, until).await };
             if let Err(error) = reset {

@@ -35,7 +35,7 @@ impl ActionContext<'_> {
         let observed = self.quick_probe().await?;
         self.stop_drained(&observed).await?;
         for channel in &observed.channels {
-            self.execute("RESET REPLICA ALL", &change::forget_source(version, &channel.name)).await?;
+            self.execute("RESET REPLICA ALL", &change::reset_replica(version, &channel.name)).await?;
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl ActionContext<'_> {
     /// This only acts when the receivers are stopped and all complete transactions are applied. `observed` must be a
     /// current probe.
     pub(super) async fn roll_back_partial_transactions(&mut self, observed: &Observation) -> Result<(), Failed> {
-        if !self.version().tells_what_is_applied() {
+        if !self.version().shows_applying_transaction() {
             return Ok(());
         }
         match self.kill_stalled_appliers(observed).await {

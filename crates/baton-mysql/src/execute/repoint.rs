@@ -101,7 +101,7 @@ impl ActionContext<'_> {
             options.tls = Tls::new(TlsMode::Disabled, None, None, BTreeMap::new());
         }
         let budget_ms = TRIAL_MS.min(remaining_ms(self.until) / 3);
-        let known = super::super::session::Known::default();
+        let known = super::super::session::ConnectionHints::default();
         matches!(login::refusal((source, self.version()), account, &options, &known, budget_ms).await, Ok(None))
     }
 

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     super::{
-        dialect::{SemiSyncWords, look::PROCESSES, reign, semi_sync},
+        dialect::{SemiSyncNaming, look::PROCESSES, reign, semi_sync},
         look::processes::Process,
         session::Session,
     },
@@ -51,7 +51,7 @@ impl ActionContext<'_> {
 
     /// Returns the naming scheme of the semi-sync plugins. If none is cached, it probes again, because a plugin may
     /// have just been loaded.
-    async fn detect_semi_sync_naming(&mut self) -> Result<Option<SemiSyncWords>, Failed> {
+    async fn detect_semi_sync_naming(&mut self) -> Result<Option<SemiSyncNaming>, Failed> {
         if self.semi_sync_naming().is_none() {
             self.probe().await?;
         }
@@ -65,7 +65,7 @@ impl ActionContext<'_> {
         let Some(naming) = self.detect_semi_sync_naming().await? else {
             return self.semi_sync_source(true, acks).await;
         };
-        for text in semi_sync::lasting(naming) {
+        for text in semi_sync::lossless(naming) {
             // MySQL 5.6 has no wait point variable. It always waits after the commit.
             self.execute_if_supported("SET GLOBAL for the semi-sync wait point and timeout", &text).await?;
         }
@@ -143,7 +143,7 @@ impl ActionContext<'_> {
     pub(super) async fn load_semi_sync(&mut self) -> Result<(), Failed> {
         let observed = self.probe().await?;
         let newest = self.version().has_semi_sync_source_words();
-        let default = if newest { SemiSyncWords::SourceReplica } else { SemiSyncWords::MasterSlave };
+        let default = if newest { SemiSyncNaming::SourceReplica } else { SemiSyncNaming::MasterSlave };
         let naming = self.semi_sync_naming().unwrap_or(default);
         let source = observed.semi_sync.source.is_none().then(|| semi_sync::load_source(naming));
         let replica = observed.semi_sync.replica_enabled.is_none().then(|| semi_sync::load_replica(naming));

@@ -8,12 +8,12 @@ use tokio::time::{Duration, Instant};
 use super::{
     super::{
         dialect::{
-            SemiSyncWords,
+            SemiSyncNaming,
             change::{self, Threads},
             errant, reign,
         },
         error::SessionError,
-        look::{self, Glance},
+        look::{self, ProbeOptions},
         options::Options,
         rows::Named,
     },
@@ -50,7 +50,7 @@ impl Failed {
     pub(super) fn without_secrets(self) -> Self {
         match self {
             Self::Refused(label, error) if matches!(error.code, Some(1064 | 1470 | 1525)) => {
-                Self::Refused(label, error.without_words())
+                Self::Refused(label, error.without_server_message())
             }
             other => other,
         }
@@ -174,7 +174,7 @@ impl ActionContext<'_> {
 
     async fn take_probe(&mut self, slow: bool) -> Result<Box<Observation>, SessionError> {
         let now = Arc::clone(&self.now);
-        let probe = Glance { slow, budget_ms: remaining_ms(self.until), ..Glance::default() };
+        let probe = ProbeOptions { slow, budget_ms: remaining_ms(self.until), ..ProbeOptions::default() };
         let MainSession { session, cache, .. } = &mut *self.main;
         let mut observed = look::take(session, cache, probe, move || now()).await?;
         self.scope.apply(self.addr, &mut observed);
@@ -203,7 +203,11 @@ impl ActionContext<'_> {
     ) -> Result<(), Failed> {
         self.check_deadline(label)?;
         let latest = self.until + late;
-        self.main.session.insist(label, text, self.until, latest).await.map_err(|error| refused(label, error))
+        self.main
+            .session
+            .change_with_grace(label, text, self.until, latest)
+            .await
+            .map_err(|error| refused(label, error))
     }
 
     /// Fails if the action's deadline has passed. A timeout alone is not enough, because the statement is sent even if
@@ -235,8 +239,8 @@ impl ActionContext<'_> {
     }
 
     /// Returns the naming scheme of the semi-sync plugins, or `None` if no plugin is loaded.
-    pub(super) fn semi_sync_naming(&self) -> Option<SemiSyncWords> {
-        self.main.cache.words()
+    pub(super) fn semi_sync_naming(&self) -> Option<SemiSyncNaming> {
+        self.main.cache.semi_sync_naming()
     }
 
     /// Runs a query and returns the numbers in its `id` column.

@@ -111,7 +111,7 @@ impl ActionContext<'_> {
         if feed(&copy, source).is_some_and(|channel| created.is_err() || channel.setup.filters != original.filters) {
             self.execute(
                 "RESET REPLICA ALL for the external channel",
-                &change::forget_source(version, &config.channel),
+                &change::reset_replica(version, &config.channel),
             )
             .await?;
             created?;
@@ -138,7 +138,7 @@ impl ActionContext<'_> {
         if observed.setup.portable_channels.contains(&channel.name) {
             self.execute(
                 "RESET REPLICA ALL for the external channel",
-                &change::forget_source(self.version(), &channel.name),
+                &change::reset_replica(self.version(), &channel.name),
             )
             .await?;
         }

@@ -4,7 +4,7 @@ use mysql_async::Row;
 
 use super::{
     super::{definition, dialect::look::Part, rows::Named},
-    Kept, ProbeResult,
+    ProbeCache, ProbeResult,
 };
 use baton_core::{
     gtid::GtidSet,
@@ -15,7 +15,7 @@ use baton_core::{
 
 impl ProbeResult {
     /// Returns all channels, or `None` if a row cannot be parsed.
-    pub(super) fn channels(&self, cache: &mut Kept) -> Option<Vec<Channel>> {
+    pub(super) fn channels(&self, cache: &mut ProbeCache) -> Option<Vec<Channel>> {
         let channel = |row| {
             let mut channel = self.channel(&Named(row), cache)?;
             if let Some(partial) = self.partially_received(&Named(row), &channel, cache) {
@@ -26,7 +26,7 @@ impl ProbeResult {
         self.rows(Part::Channels).iter().map(channel).collect()
     }
 
-    fn channel(&self, row: &Named<'_>, cache: &mut Kept) -> Option<Channel> {
+    fn channel(&self, row: &Named<'_>, cache: &mut ProbeCache) -> Option<Channel> {
         let name = definition::name(row.0);
         let host = row.text(&["Source_Host", "Master_Host"])?;
         let port = row.number(&["Source_Port", "Master_Port"])?;
@@ -79,7 +79,7 @@ impl ProbeResult {
     /// It uses `gtid_slave_pos`, because the binary log may end with transactions that were written on the replica
     /// itself. The server's own GTIDs in the received position count as applied: the receiver of a former primary can
     /// start after them without ever having received them.
-    fn applied(&self, received: &str, cache: &mut Kept) -> Option<GtidSet> {
+    fn applied(&self, received: &str, cache: &mut ProbeCache) -> Option<GtidSet> {
         let settings = self.rows(Part::Settings).first().map(Named);
         let settings = settings.filter(|_| self.version.flavor == Flavor::MariaDb)?;
         let (id, applied) = (settings.text(&["server_id"])?, settings.text(&["gtid_slave_pos"]).unwrap_or_default());
@@ -93,7 +93,7 @@ impl ProbeResult {
     ///
     /// It is the only unapplied GTID while the receiver is stopped and the single-threaded applier reports that it has
     /// read the whole relay log. The comparison uses a `gtid_executed` that was read after the channel status.
-    fn partially_received(&self, row: &Named<'_>, channel: &Channel, cache: &mut Kept) -> Option<GtidSet> {
+    fn partially_received(&self, row: &Named<'_>, channel: &Channel, cache: &mut ProbeCache) -> Option<GtidSet> {
         let now = self.rows(Part::Executed).first().map(Named)?;
         let executed = cache.sets.parse(now.text(&["gtid_executed"])?)?;
         let single_threaded = now.number::<u32>(&["workers"]) == Some(0);
@@ -103,7 +103,7 @@ impl ProbeResult {
         (idle && unapplied.count() == 1).then_some(unapplied)
     }
 
-    fn heartbeats(&self, row: &Named<'_>, channel: &str, cache: &Kept) -> u64 {
+    fn heartbeats(&self, row: &Named<'_>, channel: &str, cache: &ProbeCache) -> u64 {
         let of_channel = |row: &&Row| Named(row).text(&["CHANNEL_NAME"]).unwrap_or_default() == channel;
         let table = self.rows(Part::Heartbeats).iter().find(of_channel);
         let table = table.and_then(|row| Named(row).number(&["COUNT_RECEIVED_HEARTBEATS"]));
@@ -113,7 +113,7 @@ impl ProbeResult {
     }
 }
 
-fn heartbeat_interval(row: &Named<'_>, channel: &str, cache: &Kept) -> Option<u64> {
+fn heartbeat_interval(row: &Named<'_>, channel: &str, cache: &ProbeCache) -> Option<u64> {
     let table = cache.intervals.iter().find(|(name, _)| name == channel).map(|(_, ms)| *ms);
     let own = || row.number::<f64>(&["Slave_heartbeat_period"]).map(seconds_to_ms);
     let status = || {

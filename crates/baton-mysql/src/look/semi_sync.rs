@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    super::{dialect::SemiSyncWords, rows::is_on},
-    Kept,
+    super::{dialect::SemiSyncNaming, rows::is_on},
+    ProbeCache,
 };
 use baton_core::observation::{SemiSync, SemiSyncSource};
 
@@ -22,20 +22,20 @@ pub(super) fn all_names(variables: &[(String, String)]) -> Vec<&str> {
 }
 
 /// Returns the UUIDs of the semi-sync replicas, or `None` unless all `clients` connections were listed with a UUID.
-fn acknowledging(cache: &Kept, clients: u32) -> Option<BTreeSet<String>> {
+fn acknowledging(cache: &ProbeCache, clients: u32) -> Option<BTreeSet<String>> {
     let all = &cache.acknowledging;
     let complete =
         u32::try_from(all.len()).is_ok_and(|count| count >= clients) && all.iter().all(|uuid| !uuid.is_empty());
     complete.then(|| all.iter().cloned().collect())
 }
 
-pub(super) fn read(cache: &Kept) -> SemiSync {
-    let Some(naming) = cache.words() else {
+pub(super) fn read(cache: &ProbeCache) -> SemiSync {
+    let Some(naming) = cache.semi_sync_naming() else {
         return SemiSync::default();
     };
     let (source, replica) = match naming {
-        SemiSyncWords::SourceReplica => ("rpl_semi_sync_source", "rpl_semi_sync_replica"),
-        SemiSyncWords::MasterSlave => ("rpl_semi_sync_master", "rpl_semi_sync_slave"),
+        SemiSyncNaming::SourceReplica => ("rpl_semi_sync_source", "rpl_semi_sync_replica"),
+        SemiSyncNaming::MasterSlave => ("rpl_semi_sync_master", "rpl_semi_sync_slave"),
     };
     let find = |all: &[(String, String)], name: String| {
         all.iter().find(|(found, _)| *found == name).map(|(_, value)| value.clone())

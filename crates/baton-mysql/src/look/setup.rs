@@ -1,8 +1,8 @@
 //! Puts together the core's view of a server's configuration from the probe and the last survey.
 
 use super::{
-    super::{definition::Definition, dialect::look::Part, login::Trial, rights, rows::Named},
-    Beside, Kept, ProbeResult,
+    super::{definition::Definition, dialect::look::Part, login::LoginTest, rights, rows::Named},
+    CheckResults, ProbeCache, ProbeResult,
     processes::{Process, waits_for},
 };
 use baton_core::{
@@ -34,7 +34,7 @@ impl ProbeResult {
     }
 }
 
-pub(super) fn read(cache: &Kept, version: Version, executed: &GtidSet) -> Setup {
+pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> Setup {
     let checks = &cache.beside;
     let probed = Setup {
         lock: cache.lock,
@@ -66,14 +66,14 @@ pub(super) fn read(cache: &Kept, version: Version, executed: &GtidSet) -> Setup 
     }
 }
 
-fn login(trial: &Trial) -> Login {
+fn login(trial: &LoginTest) -> Login {
     let (user, refusal) = (trial.account.user.clone(), trial.refusal.clone());
     Login { user, from_secret: trial.from_secret, refusal, accepted_elsewhere: false }
 }
 
 /// MySQL forgets an account that was given to `START REPLICA` when the receiver stops, and only `mysql.slave_master_info` shows
 /// whether that is the case.
-fn restart_risk(channel: &Definition, checks: &Beside) -> Option<&'static str> {
+fn restart_risk(channel: &Definition, checks: &CheckResults) -> Option<&'static str> {
     let secret_works = checks.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
     match &channel.stored {
         Some(stored) if stored.user.is_empty() && !secret_works => Some(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::super::dialect::look::{Ask, LookText, look};
+use super::super::dialect::look::{ProbeRequest, ProbeSql, probe_sql};
 
 /// Cache key: the probe's flags, its sleep time and the number of denied parts. A count is enough because denied parts
 /// are only ever added. A flag is enough for the semi-sync variable names because either all or none are known.
@@ -13,11 +13,11 @@ const KINDS_MAX: usize = 8;
 
 /// The SQL of the probes that were sent on this connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SqlCache(Vec<(Kind, Arc<LookText>)>);
+pub(super) struct SqlCache(Vec<(Kind, Arc<ProbeSql>)>);
 
 impl SqlCache {
     /// Returns the SQL for `request`. The key omits the server version, so a cache must be used for one server only.
-    pub(super) fn get(&mut self, request: Ask<'_>) -> Arc<LookText> {
+    pub(super) fn get(&mut self, request: ProbeRequest<'_>) -> Arc<ProbeSql> {
         let parts =
             [request.slow, request.replica_hosts, request.commits, request.holders, !request.semi_sync.is_empty()];
         let kind = (parts, request.pause_ms, request.denied.len());
@@ -27,7 +27,7 @@ impl SqlCache {
         if self.0.len() == KINDS_MAX {
             self.0.remove(0);
         }
-        let text = Arc::new(look(request));
+        let text = Arc::new(probe_sql(request));
         self.0.push((kind, Arc::clone(&text)));
         text
     }
@@ -43,7 +43,7 @@ mod tests {
     fn probe_sql_cache_is_correct_and_bounded() {
         let mut texts = SqlCache::default();
         let version = Version::mysql(9, 7, 4);
-        let request = Ask {
+        let request = ProbeRequest {
             version,
             performance_schema: true,
             slow: true,
@@ -59,9 +59,9 @@ mod tests {
                 for (denied, semi_sync) in
                     [(&[][..], &[][..]), (&[Part::Dumps][..], &["rpl_semi_sync_master_enabled"][..])]
                 {
-                    let request = Ask { slow, pause_ms: Some(pause_ms), denied, semi_sync, ..request };
-                    assert_eq!(*texts.get(request), look(request));
-                    assert_eq!(*texts.get(request), look(request));
+                    let request = ProbeRequest { slow, pause_ms: Some(pause_ms), denied, semi_sync, ..request };
+                    assert_eq!(*texts.get(request), probe_sql(request));
+                    assert_eq!(*texts.get(request), probe_sql(request));
                 }
             }
         }

@@ -5,8 +5,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use super::{
     super::{
@@ -15,11 +17,11 @@ use super::{
         dialect::{change, reign},
         error::SessionError,
         execute::MysqlServers,
-        look::{self, Beside, Glance, Kept},
+        look::{self, CheckResults, ProbeCache, ProbeOptions},
         options::{Options, Queries},
-        session::{Known, Session},
+        session::{ConnectionHints, Session},
     },
-    Pace,
+    ProbeSchedule,
 };
 use baton_core::{
     id::ServerAddr,
@@ -48,11 +50,11 @@ const REFUSALS_MIN: u32 = 2;
 pub(super) struct Checker {
     pub(super) addr: ServerAddr,
     pub(super) options: watch::Receiver<Arc<Options>>,
-    pub(super) pace: watch::Receiver<Pace>,
+    pub(super) pace: watch::Receiver<ProbeSchedule>,
     /// Whether the watch's probe connection is working.
     pub(super) connected: watch::Receiver<bool>,
-    pub(super) known: Arc<Known>,
-    pub(super) checks: watch::Sender<Beside>,
+    pub(super) known: Arc<ConnectionHints>,
+    pub(super) checks: watch::Sender<CheckResults>,
     pub(super) servers: Option<Arc<MysqlServers>>,
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
@@ -139,10 +141,10 @@ impl Checker {
     }
 
     /// Connects and takes a full probe. A test connection only counts as successful if the probe succeeds.
-    async fn new_session(&self, options: &Options) -> Result<(Session, Kept), SessionError> {
+    async fn new_session(&self, options: &Options) -> Result<(Session, ProbeCache), SessionError> {
         let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
-        let mut cache = Kept::default();
-        let probe = Glance { slow: true, budget_ms: options.connect_ms, ..Glance::default() };
+        let mut cache = ProbeCache::default();
+        let probe = ProbeOptions { slow: true, budget_ms: options.connect_ms, ..ProbeOptions::default() };
         let now = Arc::clone(&self.now);
         look::take(&mut session, &mut cache, probe, move || now()).await?;
         Ok((session, cache))
@@ -202,7 +204,7 @@ impl Checker {
 
     /// Updates the results of the background checks. All later probes include them, including the probes that end
     /// actions.
-    pub(super) fn update(&self, change: impl FnOnce(&mut Beside)) {
+    pub(super) fn update(&self, change: impl FnOnce(&mut CheckResults)) {
         self.checks.send_modify(change);
         if let Some(servers) = &self.servers {
             servers.note(&self.addr, self.checks.borrow().clone());
@@ -268,8 +270,8 @@ async fn warm_up(session: &mut Session) -> Result<(), SessionError> {
     if query_number(session, reign::EPOCH_TABLE).await? == Some(1) {
         session.query("a warm-up query", reign::EPOCH_NEWEST, 1, QUERY_MS).await?;
     }
-    session.query("a warm-up query", reign::claimants(session.version), 1, QUERY_MS).await?;
-    if session.version.tells_what_is_applied() {
+    session.query("a warm-up query", reign::epoch_sessions(session.version), 1, QUERY_MS).await?;
+    if session.version.shows_applying_transaction() {
         session.query("a warm-up query", change::APPLIERS, 1, QUERY_MS).await?;
     }
     Ok(())

@@ -18,7 +18,7 @@ use super::{
         definition::Definition,
         dialect::survey as sql,
         error::SessionError,
-        login::{self, Trial},
+        login::{self, LoginTest},
         options::{Account, Options},
         rights,
         rows::Named,
@@ -50,7 +50,7 @@ pub(super) struct Surveyor {
     checker: Checker,
     connection: Option<Connection>,
     /// Each account's last login test, the time of its next test, and its current backoff.
-    retries: Vec<(Trial, Instant, Duration)>,
+    retries: Vec<(LoginTest, Instant, Duration)>,
     next_survey: Instant,
     rounds: u64,
 }
@@ -202,9 +202,10 @@ impl Surveyor {
         options: &Options,
         account: Account,
         from_secret: bool,
-    ) -> Option<(Trial, Instant, Duration)> {
-        let same =
-            |(trial, ..): &&(Trial, Instant, Duration)| trial.from_secret == from_secret && trial.account.is(&account);
+    ) -> Option<(LoginTest, Instant, Duration)> {
+        let same = |(trial, ..): &&(LoginTest, Instant, Duration)| {
+            trial.from_secret == from_secret && trial.account.is(&account)
+        };
         let before = self.retries.iter().find(same).cloned();
         if before.as_ref().is_some_and(|(_, at, _)| Instant::now() < *at) {
             return before;
@@ -217,7 +218,7 @@ impl Surveyor {
         let refused_for = before.filter(|(trial, ..)| trial.refusal.is_some()).map(|(.., pause)| pause * 2);
         let pause =
             if refusal.is_some() { refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1) } else { ACCEPTED_FOR };
-        Some((Trial { account, from_secret, refusal }, Instant::now() + pause, pause))
+        Some((LoginTest { account, from_secret, refusal }, Instant::now() + pause, pause))
     }
 }
 

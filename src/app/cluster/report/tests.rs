@@ -5,7 +5,7 @@ use crate::{
     core::{id::Epoch, status::AnalysisView},
     k8s::{
         controller::status::tests::view,
-        routing::{Part, Wish},
+        routing::{ServiceConfig, ServiceRole},
     },
     testing::api_server::ApiServer,
 };
@@ -19,7 +19,7 @@ fn report(server: &ApiServer) -> StatusReporter {
 }
 
 fn routing(server: &ApiServer) -> Arc<Routing> {
-    let wish = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
+    let wish = ServiceConfig { service: "shop-primary".to_owned(), port: 3306, part: ServiceRole::Primary };
     Arc::new(Routing::new(&server.client(), key(), "uid-1", wish))
 }
 

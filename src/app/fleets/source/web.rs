@@ -108,7 +108,7 @@ async fn download(mut response: Response) -> Result<(Vec<u8>, Option<SemaphorePe
         return Err(too_long());
     }
     let (mut body, mut permit) = (Vec::new(), None);
-    while let Some(chunk) = response.chunk().await.map_err(|error| http::words(&error))? {
+    while let Some(chunk) = response.chunk().await.map_err(|error| http::error_message(&error))? {
         let length = body.len() + chunk.len();
         if length > RESPONSE_MAX {
             return Err(too_long());

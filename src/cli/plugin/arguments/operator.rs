@@ -41,7 +41,7 @@ pub(in crate::cli::plugin) struct Topology {
     print: OutputFlag,
 }
 
-impl From<Topology> for topology::Ask {
+impl From<Topology> for topology::TopologyArgs {
     fn from(args: Topology) -> Self {
         Self { cluster: args.cluster, operator: args.operator.into(), output: args.print.output() }
     }
@@ -66,7 +66,7 @@ pub(in crate::cli::plugin) struct Kill {
     print: OutputFlag,
 }
 
-impl From<Kill> for simulate::Ask {
+impl From<Kill> for simulate::SimulateArgs {
     fn from(args: Kill) -> Self {
         let (operator, output) = (args.operator.into(), args.print.output());
         Self { cluster: args.cluster, server: args.server, operator, output }
@@ -87,7 +87,7 @@ pub(in crate::cli::plugin) struct Logs {
     operator: Operator,
 }
 
-impl From<Logs> for logs::Ask {
+impl From<Logs> for logs::LogsArgs {
     fn from(args: Logs) -> Self {
         Self { target: args.target, operator: args.operator.into(), since: lookback(args.since), follow: args.follow }
     }
@@ -111,7 +111,7 @@ pub(in crate::cli::plugin) struct Report {
     operator: Operator,
 }
 
-impl From<Report> for report::Ask {
+impl From<Report> for report::ReportArgs {
     fn from(args: Report) -> Self {
         Self {
             cluster: args.cluster,

@@ -41,10 +41,10 @@ fn dead(server: &str, made: Option<&str>) -> Cluster {
     of_relocation.metadata.creation_timestamp = serde_json::from_value(json!("2026-01-02T02:54:05Z")).unwrap();
     Arc::make_mut(&mut shop.records).insert(0, of_relocation);
     let history = History { past: past.into_iter().collect(), relocations: vec![relocation], ..History::default() };
-    let Picture { snapshot, policy, .. } = Arc::unwrap_or_clone(shop.picture);
+    let ClusterState { snapshot, policy, .. } = Arc::unwrap_or_clone(shop.picture);
     let after = death::after(&snapshot, &addr(server));
-    let (snapshot, decided) = foresee::decided(&policy, &history, (Epoch(7), None), after);
-    shop.picture = Arc::new(Picture::new(snapshot, policy, history, Some(decided.view)));
+    let (snapshot, decided) = foresee::decide_without_requests(&policy, &history, (Epoch(7), None), after);
+    shop.picture = Arc::new(ClusterState::new(snapshot, policy, history, Some(decided.view)));
     shop
 }
 

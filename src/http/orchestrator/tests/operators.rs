@@ -37,7 +37,7 @@ async fn replaced_primary_and_lost_replicas_are_downtimed() {
     let fields = ["IsDowntimed", "DowntimeReason", "DowntimeEndTimestamp"].map(|field| &old[field]);
     assert_eq!(fields, [&json!(true), &json!("lost-in-recovery"), &json!("2027-01-02T03:04:05Z")]);
     assert_eq!(get_with(dead.clone(), "/api/problems").await.1, json!([]));
-    assert!(dead.picture.policy.rests(&addr("old")).is_none(), "Baton still fences and rejoins it");
+    assert!(dead.picture.policy.exclusion_reason(&addr("old")).is_none(), "Baton still fences and rejoins it");
 
     let returned_writable = after_failover(|_| {});
     assert_eq!(downtimed(returned_writable).await, ["lost:3306", "old:3306"]);

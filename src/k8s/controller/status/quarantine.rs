@@ -1,6 +1,6 @@
 //! Renders `status.quarantined`, the list of servers with errant transactions.
 
-use super::{Exported, Progress, Shown};
+use super::{Exported, Progress, StatusInput};
 use crate::{
     api::mysql_cluster::{AcknowledgedStatus, ExportState, ExportStatus, ExtraStatus, QuarantineStatus},
     core::{
@@ -8,7 +8,7 @@ use crate::{
         id::ServerAddr,
         status::{Acknowledged, ClusterView, Quarantined},
     },
-    k8s::records::rebuild::stays,
+    k8s::records::rebuild::must_keep_entry,
 };
 
 /// Maximum number of entries in `status.quarantined`.
@@ -24,7 +24,7 @@ const SET_MAX: usize = 4096;
 /// `rebuilt` names the failover whose old primary was overwritten by a rebuild. If that server is quarantined again,
 /// its errant transactions are newer than the failover, so they also count as `Possible`.
 pub(super) fn render(
-    input: &Shown,
+    input: &StatusInput,
     view: &ClusterView,
     previous: &[QuarantineStatus],
     rebuilt: Option<&str>,
@@ -54,7 +54,7 @@ pub(super) fn render(
             export: input.exports.get(&one.server).map(export),
             rebuild: previous
                 .iter()
-                .find(|old| old.address == one.server.to_string() && (old.record == one.record || stays(old)))
+                .find(|old| old.address == one.server.to_string() && (old.record == one.record || must_keep_entry(old)))
                 .and_then(|old| old.rebuild.clone()),
             instructions: input.instructions.get(&one.server).cloned().unwrap_or_default(),
         }
@@ -67,11 +67,11 @@ pub(super) fn render(
     };
     // Keep the entry of a server whose rebuild has started until the result of the rebuild is known.
     let rebuilding = |old: &&QuarantineStatus| {
-        stays(old) && view.quarantined.iter().all(|one| one.server.to_string() != old.address)
+        must_keep_entry(old) && view.quarantined.iter().all(|one| one.server.to_string() != old.address)
     };
     let kept = previous.iter().filter(|old| rebuilding(old) || unknown(old)).cloned();
     let mut all: Vec<_> = found.chain(kept).collect();
-    all.sort_by_key(|entry| !stays(entry));
+    all.sort_by_key(|entry| !must_keep_entry(entry));
     all.truncate(SERVERS_MAX);
     all
 }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::k8s::controller::status::tests::{shown as everything, view};
 
-    fn render(shown: &Shown, view: &ClusterView, previous: &[QuarantineStatus]) -> Vec<QuarantineStatus> {
+    fn render(shown: &StatusInput, view: &ClusterView, previous: &[QuarantineStatus]) -> Vec<QuarantineStatus> {
         super::render(shown, view, previous, None)
     }
 

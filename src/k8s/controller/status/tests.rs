@@ -37,7 +37,7 @@ fn server_view(text: &str, role: Role) -> ServerView {
 }
 
 pub(crate) fn view() -> ClusterView {
-    let yes = |reason, message: &str| Answer::new(Some(true), reason, message);
+    let yes = |reason, message: &str| ConditionValue::new(Some(true), reason, message);
     ClusterView {
         name: None,
         domain: None,
@@ -65,9 +65,9 @@ pub(crate) fn view() -> ClusterView {
         },
         writable: yes("Writable", "db-1:3306 accepts writes"),
         replicating: yes("Replicating", ""),
-        durable: Answer::new(Some(false), "Asynchronous", "a write is acknowledged before a replica has it"),
+        durable: ConditionValue::new(Some(false), "Asynchronous", "a write is acknowledged before a replica has it"),
         ready: yes("Ready", ""),
-        paused: Answer::new(Some(false), "Active", ""),
+        paused: ConditionValue::new(Some(false), "Active", ""),
         recovering: None,
         warnings: Vec::new(),
         writer: None,
@@ -75,8 +75,8 @@ pub(crate) fn view() -> ClusterView {
     }
 }
 
-pub(crate) fn shown() -> Shown {
-    Shown {
+pub(crate) fn shown() -> StatusInput {
+    StatusInput {
         generation: Some(2),
         cluster_name: "shop".to_owned(),
         domain: None,
@@ -104,12 +104,12 @@ fn rendered_status_matches_the_snapshot() {
 #[test]
 fn queried_name_and_domain_are_rendered_and_the_spec_domain_takes_precedence() {
     let queried = ClusterView { name: Some("told".to_owned()), domain: Some("told.example".to_owned()), ..view() };
-    let queried = Shown { view: Some(queried), ..shown() };
+    let queried = StatusInput { view: Some(queried), ..shown() };
     let status = render(&queried, &MysqlClusterStatus::default(), at(0));
     assert_eq!((status.cluster_name.as_deref(), status.domain.as_deref()), (Some("told"), Some("told.example")));
-    let given = Shown { domain: Some("given.example".to_owned()), ..queried.clone() };
+    let given = StatusInput { domain: Some("given.example".to_owned()), ..queried.clone() };
     assert_eq!(render(&given, &status, at(1)).domain.as_deref(), Some("given.example"));
-    let without_view = Shown { view: None, ..queried };
+    let without_view = StatusInput { view: None, ..queried };
     assert_eq!(
         render(&without_view, &status, at(1)).domain.as_deref(),
         Some("told.example"),
@@ -122,7 +122,7 @@ fn server_that_is_down_after_a_restart_keeps_its_version() {
     let before = render(&shown(), &MysqlClusterStatus::default(), at(0));
     let mut restarted = view();
     restarted.servers.iter_mut().for_each(|server| server.version = None);
-    let after = render(&Shown { view: Some(restarted), ..shown() }, &before, at(1));
+    let after = render(&StatusInput { view: Some(restarted), ..shown() }, &before, at(1));
     assert!(!probed_servers(&before).is_empty());
     assert_eq!(probed_servers(&after), probed_servers(&before));
 }
@@ -158,11 +158,11 @@ fn analysis_keeps_its_start_time_while_it_lasts() {
 fn spec_problem_sets_stalled_and_keeps_the_observed_conditions() {
     let first = render(&shown(), &MysqlClusterStatus::default(), at(1));
     let problem = Problem { category: "SecretMissing".to_owned(), message: "secret s is missing".to_owned() };
-    let stalled = render(&Shown { problem: Some(problem.clone()), ..shown() }, &first, at(2));
+    let stalled = render(&StatusInput { problem: Some(problem.clone()), ..shown() }, &first, at(2));
     assert_eq!(condition(&stalled, "Stalled"), ("True", "SecretMissing"));
     assert_eq!(condition(&stalled, "Ready"), ("False", "SecretMissing"));
     assert_eq!(condition(&stalled, "Writable"), ("True", "Writable"));
-    let never_served = Shown { view: None, problem: Some(problem), ..shown() };
+    let never_served = StatusInput { view: None, problem: Some(problem), ..shown() };
     let refused = render(&never_served, &MysqlClusterStatus::default(), at(3));
     assert_eq!(condition(&refused, "FailoverReady"), ("False", "SecretMissing"));
     assert_eq!(condition(&refused, "Writable"), ("Unknown", "NotServed"));
@@ -171,8 +171,8 @@ fn spec_problem_sets_stalled_and_keeps_the_observed_conditions() {
 
 #[test]
 fn a_warning_is_a_condition_until_its_cause_is_gone() {
-    let warnings = vec![Answer::new(Some(true), "PortNotApplied", "spec.port is 3307")];
-    let warned = Shown { view: Some(ClusterView { warnings, ..view() }), ..shown() };
+    let warnings = vec![ConditionValue::new(Some(true), "PortNotApplied", "spec.port is 3307")];
+    let warned = StatusInput { view: Some(ClusterView { warnings, ..view() }), ..shown() };
     let first = render(&warned, &MysqlClusterStatus::default(), at(1));
     assert_eq!(condition(&first, "SpecWarning"), ("True", "PortNotApplied"));
     assert_eq!(condition(&first, "Stalled"), ("False", "Served"));
@@ -198,8 +198,8 @@ fn stale_summary_does_not_replace_a_newer_last_failover() {
         to: None,
     };
     let previous = MysqlClusterStatus { last_failover: Some(summary("shop-4", 10)), ..MysqlClusterStatus::default() };
-    let stale = Shown { last_failover: Some(summary("shop-3", 5)), ..shown() };
+    let stale = StatusInput { last_failover: Some(summary("shop-3", 5)), ..shown() };
     assert_eq!(render(&stale, &previous, at(11)).last_failover.unwrap().record, "shop-4");
-    let newer = Shown { last_failover: Some(summary("shop-5", 20)), ..shown() };
+    let newer = StatusInput { last_failover: Some(summary("shop-5", 20)), ..shown() };
     assert_eq!(render(&newer, &previous, at(21)).last_failover.unwrap().record, "shop-5");
 }

@@ -9,8 +9,8 @@ use crate::{
     },
     core::{id::ClusterKey, policy::Reading},
     k8s::routing::{
-        Part, Wish,
-        outside::{ConsulWish, DnsWish, HostgroupsWish, ProxyWish, Wishes},
+        ServiceConfig, ServiceRole,
+        outside::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute},
     },
 };
 
@@ -24,17 +24,17 @@ pub(super) fn reading(spec: &MysqlClusterSpec) -> Reading {
 
 /// Returns the primary Service that the spec requests, if any.
 #[must_use]
-pub fn wish(spec: &MysqlClusterSpec) -> Option<Wish> {
+pub fn primary_service_config(spec: &MysqlClusterSpec) -> Option<ServiceConfig> {
     let service = spec.routing.as_ref()?.primary_service.clone()?;
-    Some(Wish { service, port: spec.port, part: Part::Primary })
+    Some(ServiceConfig { service, port: spec.port, part: ServiceRole::Primary })
 }
 
 /// Returns all routes other than the primary Service: DNS name, proxies, Consul keys and the replica Service. `cluster`
 /// is the name of the object, which is used in default names.
-pub(in crate::k8s::controller) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
+pub(in crate::k8s::controller) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> ExternalRoutes {
     let routing = spec.routing.clone().unwrap_or_default();
     let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
-    let dns = routing.dns.zip(name).map(|(zone, name)| DnsWish {
+    let dns = routing.dns.zip(name).map(|(zone, name)| DnsRoute {
         server: zone.server,
         zone: zone.zone,
         name,
@@ -44,26 +44,27 @@ pub(in crate::k8s::controller) fn external_routes(cluster: &str, spec: &MysqlClu
     let proxies = routing.proxies.iter().filter_map(|proxy| {
         let HaProxy { address, server } = proxy.haproxy.clone()?;
         let server = server.unwrap_or_else(|| format!("{cluster}/primary"));
-        Some(ProxyWish { name: proxy.name.clone(), address, server })
+        Some(HaProxyRoute { name: proxy.name.clone(), address, server })
     });
     let hostgroups = routing.proxies.iter().filter_map(|proxy| {
         let ProxySql { address, secret_name: secret, writer_hostgroup: writer, reader_hostgroup: reader } =
             proxy.proxysql.clone()?;
-        Some(HostgroupsWish { name: proxy.name.clone(), address, secret, writer, reader })
+        Some(ProxySqlRoute { name: proxy.name.clone(), address, secret, writer, reader })
     });
-    let readers = routing.replica_service.map(|service| Wish { service, port: spec.port, part: Part::Replica });
+    let readers =
+        routing.replica_service.map(|service| ServiceConfig { service, port: spec.port, part: ServiceRole::Replica });
     let keys = routing.consul.iter().flat_map(|consul| keys(cluster, consul)).collect();
-    Wishes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers }
+    ExternalRoutes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers }
 }
 
-fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulWish> {
-    let route = ConsulWish {
+fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulRoute> {
+    let route = ConsulRoute {
         url: consul.url.trim_end_matches('/').to_owned(),
         key: consul.key.clone().unwrap_or_else(|| format!("mysql/master/{cluster}")),
         datacenter: None,
         secret: consul.secret_name.clone(),
     };
-    let of = |name: &String| ConsulWish { datacenter: Some(name.clone()), ..route.clone() };
+    let of = |name: &String| ConsulRoute { datacenter: Some(name.clone()), ..route.clone() };
     if consul.datacenters.is_empty() { vec![route] } else { consul.datacenters.iter().map(of).collect() }
 }
 
@@ -80,8 +81,8 @@ pub(super) fn first_duplicate(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> 
 }
 
 fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
-    let Wishes { dns, proxies, hostgroups, keys, readers } = external_routes(&cluster.name, spec);
-    let services = wish(spec).into_iter().chain(readers);
+    let ExternalRoutes { dns, proxies, hostgroups, keys, readers } = external_routes(&cluster.name, spec);
+    let services = primary_service_config(spec).into_iter().chain(readers);
     services
         .map(|route| format!("Service {}/{}", cluster.namespace, route.service))
         .chain(dns.map(|dns| format!("DNS name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())))

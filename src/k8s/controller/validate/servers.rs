@@ -66,7 +66,7 @@ pub fn under_maintenance(
 
 /// Returns the addresses in `spec.servers` and `status.servers`. The result can contain duplicates.
 #[must_use]
-pub fn told(cluster: &MysqlCluster) -> Vec<ServerAddr> {
+pub fn listed_addresses(cluster: &MysqlCluster) -> Vec<ServerAddr> {
     let named = cluster.spec.servers.iter().filter_map(|one| ServerAddr::new(&one.host, one.port).ok());
     let known = cluster.status.iter().flat_map(|status| &status.servers).filter_map(|one| one.address.parse().ok());
     named.chain(known).collect()

@@ -3,13 +3,12 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::k8s::routing::Part;
 use crate::{
     core::{
         observation::Identity,
         policy::{DataLoss, Detection, Failover, Mode, OldPrimary, SemiSync, ServerFacts, Tier},
     },
-    k8s::secrets::fetch,
+    k8s::{routing::ServiceRole, secrets::fetch},
     testing::api_server::ApiServer,
 };
 
@@ -151,7 +150,10 @@ async fn every_spec_field_reaches_the_policy() {
     assert_eq!(policy.semi_sync, Some(SemiSync { acks: 2, zones: 3 }));
     assert!(desired.connect.keeps_semi_sync);
     assert!(policy.repair_replicas);
-    assert_eq!(desired.routing, Some(Wish { service: "shop".to_owned(), port: 3307, part: Part::Primary }));
+    assert_eq!(
+        desired.routing,
+        Some(ServiceConfig { service: "shop".to_owned(), port: 3307, part: ServiceRole::Primary })
+    );
     assert_eq!((policy.cluster_name.as_str(), policy.paused), ("Shop", true));
     assert_eq!(desired.connect.lag_query.as_deref(), Some("SELECT 1"));
 }

@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::{
-    core::recovery::{Hold, JobRecord},
-    k8s::records::executor::{Found, found},
+    core::recovery::{JobRecord, JobReservation},
+    k8s::records::executor::{DelegationState, delegation_state},
 };
 
 /// Returns a recovery that the operator `a` executes and can hand to a Job.
@@ -20,7 +20,7 @@ async fn stored(server: &ApiServer) -> MysqlFailover {
     all(server).await.remove(0)
 }
 
-async fn hold(server: &ApiServer) -> Option<Hold> {
+async fn hold(server: &ApiServer) -> Option<JobReservation> {
     history(&all(server).await, "shop", Timestamp::now()).hold
 }
 
@@ -46,17 +46,23 @@ async fn job_acquires_only_a_record_handed_to_it_and_then_holds_it_exclusively()
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
-    assert_eq!((hold(&server).await, found(&stored(&server).await, "job")), (None, Found::Waiting));
+    assert_eq!(
+        (hold(&server).await, delegation_state(&stored(&server).await, "job")),
+        (None, DelegationState::Waiting)
+    );
     assert!(kept(job.claim("shop-7", "job", None).await), "the operator is the executor");
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     let unclaimed = hold(&server).await.unwrap();
-    assert_eq!((unclaimed.patience_ms, found(&stored(&server).await, "job")), (10_000, Found::Left));
+    assert_eq!(
+        (unclaimed.patience_ms, delegation_state(&stored(&server).await, "job")),
+        (10_000, DelegationState::Left)
+    );
     assert!(lost(leader.save(&with_job()).await), "the record is delegated");
     assert!(kept(leader.claim("shop-7", "b", None).await), "the Job may still start");
 
     let taken = job.claim("shop-7", "job", None).await.unwrap();
     assert_eq!((taken.executor.as_str(), taken.job), ("job", with_job().job));
-    assert!(matches!(found(&stored(&server).await, "another"), Found::Over(_)));
+    assert!(matches!(delegation_state(&stored(&server).await, "another"), DelegationState::Over(_)));
     assert_eq!(hold(&server).await.unwrap().patience_ms, 3000);
     assert!(kept(job.claim("shop-7", "another", None).await), "only one Job holds the lease");
     assert!(kept(leader.claim("shop-7", "b", Some(&unclaimed)).await), "the record has changed");
@@ -71,7 +77,7 @@ async fn leader_takes_over_an_expired_executor_lease_but_not_a_renewed_one() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     job.claim("shop-7", "job", None).await.unwrap();
     let before = hold(&server).await.unwrap();
     job.renew("shop-7", "job").await.unwrap();
@@ -95,7 +101,7 @@ async fn executor_lease_renewed_after_the_read_is_not_taken_over() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     job.claim("shop-7", "job", None).await.unwrap();
     let dead = hold(&server).await.unwrap();
     let (other, mut once) = (server.clone(), true);
@@ -118,11 +124,11 @@ async fn handing_a_record_to_its_job_is_idempotent() {
     let leader = records(&server);
     leader.begin(&with_job()).await.unwrap();
     server.set_faults(|call| (call.verb == Verb::Replace).then_some(Fault::DoneButHang));
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     server.clear_faults();
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     job(&server).claim("shop-7", "job", None).await.unwrap();
-    records(&server).leave(&with_job()).await.unwrap();
+    records(&server).delegate_to_job(&with_job()).await.unwrap();
     let executor = stored(&server).await.status.unwrap().executor;
     assert_eq!(executor.as_deref(), Some("job"), "the Job remains the executor");
 }
@@ -133,7 +139,7 @@ async fn leader_waits_less_for_the_job_once_the_new_primary_is_writable() {
     let leader = records(&server);
     leader.begin(&with_job()).await.unwrap();
     let writable = Recovery { phase: Phase::Writable, ..with_job() };
-    leader.leave(&writable).await.unwrap();
+    leader.delegate_to_job(&writable).await.unwrap();
     assert_eq!(hold(&server).await.unwrap().patience_ms, 5000);
 }
 
@@ -142,7 +148,7 @@ async fn executor_loses_a_deleted_record() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     job.claim("shop-7", "job", None).await.unwrap();
     let ours = Recovery { executor: "job".to_owned(), ..with_job() };
     let api: Api<MysqlFailover> = Api::namespaced(server.client(), "default");
@@ -159,14 +165,14 @@ async fn job_reacquires_its_executor_lease_after_an_ambiguous_failure() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
-    leader.leave(&with_job()).await.unwrap();
+    leader.delegate_to_job(&with_job()).await.unwrap();
     // The record is written, but the following read of the cluster hangs.
     server.set_faults(|call| (call.resource == "mysqlclusters").then_some(Fault::Hang));
     assert!(job.claim("shop-7", "job", None).await.is_err());
     server.clear_faults();
     let before = stored(&server).await;
-    assert_eq!(found(&before, "job"), Found::Left);
-    assert!(matches!(found(&before, "another"), Found::Over(_)));
+    assert_eq!(delegation_state(&before, "job"), DelegationState::Left);
+    assert!(matches!(delegation_state(&before, "another"), DelegationState::Over(_)));
     assert!(kept(job.claim("shop-7", "another", None).await));
     let held = hold(&server).await.unwrap();
     assert_eq!(job.claim("shop-7", "job", None).await.unwrap().executor, "job");

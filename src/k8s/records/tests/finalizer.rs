@@ -6,7 +6,7 @@ use super::*;
 use crate::{api::FINALIZER_RECOVERY, core::time::Mono};
 
 fn records(server: &ApiServer) -> Records {
-    super::records(server).with_finalizers(Turns::default())
+    super::records(server).with_finalizers(RecoveryLimiter::default())
 }
 
 fn protected(server: &ApiServer) -> [bool; 2] {
@@ -49,8 +49,8 @@ async fn recovery_begins_in_three_round_trips() {
 
 #[tokio::test]
 async fn many_concurrent_recoveries_make_no_patches() {
-    let (server, turns) = (server(), Turns::default());
-    let _others = [(); 4].map(|()| turns.ask(&key(), 0, Mono(0)).unwrap());
+    let (server, turns) = (server(), RecoveryLimiter::default());
+    let _others = [(); 4].map(|()| turns.try_acquire(&key(), 0, Mono(0)).unwrap());
     records(&server).with_finalizers(turns).begin(&recovery(7, "a")).await.unwrap();
     assert_eq!(protected(&server), [false, true]);
 }

@@ -47,8 +47,8 @@ fn running() -> Rebuild {
     }
 }
 
-fn basis() -> rebuild::Basis {
-    rebuild::Basis {
+fn basis() -> rebuild::RebuildPreconditions {
+    rebuild::RebuildPreconditions {
         generation: Some(3),
         epoch: Epoch(4),
         primary: addr("db-2:3306"),
@@ -101,9 +101,9 @@ async fn at_most_one_rebuild_runs_per_failover() {
 async fn possible_confirmed_commits_are_persisted_only_for_the_matching_failover() {
     let server = server_with_cluster(|_| {});
     let records = Records::new(&server.client(), key());
-    records.doubt(&addr("db-1:3306"), "shop-3", "why").await.unwrap();
+    records.mark_possibly_confirmed(&addr("db-1:3306"), "shop-3", "why").await.unwrap();
     assert_eq!(server.writes().len(), 0);
-    records.doubt(&addr("db-1:3306"), "shop-4", "why").await.unwrap();
+    records.mark_possibly_confirmed(&addr("db-1:3306"), "shop-4", "why").await.unwrap();
     let found = server.object("mysqlclusters", "default", "shop").unwrap()["status"]["quarantined"][0].clone();
     assert_eq!((&found["acknowledged"], &found["reason"]), (&json!("Possible"), &json!("why")));
     assert!(begin(&server).await.unwrap_err().to_string().contains("clients may have seen"));

@@ -5,7 +5,7 @@ use crate::k8s::records::history::{ended, summary};
 
 fn relocation(number: u64, lost: &str) -> Recovery {
     let mut wanted = recovery(7, "a");
-    (wanted.part, wanted.record) = (Part::IntermediatePrimary, format!("shop-relocation-{number}"));
+    (wanted.part, wanted.record) = (FailedRole::IntermediatePrimary, format!("shop-relocation-{number}"));
     (wanted.cause.server, wanted.old_primary) = (addr(lost), addr(lost));
     wanted.cause.analysis = "DeadIntermediatePrimary".to_owned();
     wanted
@@ -32,7 +32,7 @@ async fn relocation_raises_no_epoch_and_starts_no_failover_cooldown() {
     assert_eq!(stored, brief, "a lossy round trip would cause constant status writes");
     // The next leader takes over the record and finishes it.
     let mut claimed = records(&server).claim("shop-relocation-1", "b", None).await.unwrap();
-    assert_eq!((claimed.executor.as_str(), claimed.part), ("b", Part::IntermediatePrimary));
+    assert_eq!((claimed.executor.as_str(), claimed.part), ("b", FailedRole::IntermediatePrimary));
     assert!(matches!(records(&server).save(&wanted).await, Err(JournalError::Lost(_))), "a was replaced");
     let before = all(&server).await;
     claimed.phase = Phase::Succeeded;

@@ -31,7 +31,8 @@ fn replication_is_restarted_after_a_failed_delay_change() {
     while !progress.finished() {
         cluster.advance(SETTLE_MS);
         let snapshot = cluster.look();
-        for Duty { server, action, .. } in progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
+        for PlannedAction { server, action, .. } in progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None)
+        {
             let reason = "it still applies something".to_owned();
             let error = ActionError::Precondition { server: server.clone(), reason };
             steps.push(action.name());

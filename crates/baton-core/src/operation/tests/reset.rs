@@ -15,7 +15,12 @@ fn strayed() -> (Cluster, Policy, Kept) {
 }
 
 /// Probes all servers and returns the actions that are due.
-fn due(cluster: &mut Cluster, policy: &Policy, progress: &mut Course, last: Option<&Recovery>) -> Vec<Duty> {
+fn due(
+    cluster: &mut Cluster,
+    policy: &Policy,
+    progress: &mut OperationRun,
+    last: Option<&Recovery>,
+) -> Vec<PlannedAction> {
     cluster.advance(200);
     ["p", "r1", "r2", "p"].into_iter().for_each(|name| {
         cluster.advance(10);
@@ -26,7 +31,7 @@ fn due(cluster: &mut Cluster, policy: &Policy, progress: &mut Course, last: Opti
 
 /// Drives the operation to its end as the engine does. Returns the sequence of status writes and actions, and the final
 /// report.
-fn events(cluster: &mut Cluster, policy: &Policy, mut progress: Course) -> (Vec<String>, Report) {
+fn events(cluster: &mut Cluster, policy: &Policy, mut progress: OperationRun) -> (Vec<String>, Report) {
     let mut events = Vec::new();
     while !progress.finished() {
         let due = due(cluster, policy, &mut progress, None);
@@ -36,7 +41,7 @@ fn events(cluster: &mut Cluster, policy: &Policy, mut progress: Course) -> (Vec<
             progress.record();
             continue;
         }
-        for Duty { server, action, .. } in due {
+        for PlannedAction { server, action, .. } in due {
             events.push(action.name().to_owned());
             progress.started(cluster.snapshot.at, &server, action.clone());
             done(cluster, server.host(), &action);

@@ -16,7 +16,9 @@ fn applier_is_checked_one_second_after_it_was_started() {
             let error = ThreadError { code: 1062, message: "Duplicate entry".to_owned() };
             (channel.applier_running, channel.applier_error) = (runs, (!runs).then_some(error));
             let snapshot = cluster.look();
-            for Duty { server, action, .. } in progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
+            for PlannedAction { server, action, .. } in
+                progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None)
+            {
                 progress.started(snapshot.at, &server, action);
                 progress.acted(snapshot.at, &server, None);
             }

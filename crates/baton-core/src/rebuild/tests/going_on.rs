@@ -4,13 +4,13 @@ use super::*;
 
 /// Returns the progress for the given clone state after applying `change`. The persisted errant set is the server's
 /// initial one.
-fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut Fixture)) -> Course {
+fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut Fixture)) -> CloneProgress {
     let mut fixture = fixture();
     change(&mut fixture);
     let copying = Copying { state: state.to_owned(), session, took_ms: 0, error: "error 1".to_owned() };
     let primary = fixture.seen("p").clone();
     let before = transactions(4, 3);
-    course(&fixture.seen("x").look, Some(&copying), (&addr("p"), &primary.look), Some(&before))
+    clone_progress(&fixture.seen("x").look, Some(&copying), (&addr("p"), &primary.look), Some(&before))
 }
 
 fn complete_clone(fixture: &mut Fixture) {
@@ -19,47 +19,47 @@ fn complete_clone(fixture: &mut Fixture) {
 
 #[test]
 fn progress_is_derived_from_the_server_state() {
-    assert_eq!(course_of("In Progress", Some(7), |_| {}), Course::Copying(7));
+    assert_eq!(course_of("In Progress", Some(7), |_| {}), CloneProgress::Copying(7));
     for state in ["In Progress", "Failed"] {
-        assert_eq!(course_of(state, None, |_| {}), Course::Broken("error 1".to_owned()));
+        assert_eq!(course_of(state, None, |_| {}), CloneProgress::Broken("error 1".to_owned()));
     }
     // An interrupted clone leaves an empty server, which appears to have no errant transactions.
     for state in ["", "Not Started", "Completed"] {
         let empty = course_of(state, None, |fixture| fixture.seen("x").look.executed = GtidSet::default());
         assert_eq!(
             empty,
-            Course::Broken(
+            CloneProgress::Broken(
                 "the server is empty (gtid_executed is empty), probably after an interrupted clone".to_owned()
             )
         );
     }
-    assert_eq!(course_of("", None, |_| {}), Course::Idle);
-    assert_eq!(course_of("Not Started", None, |_| {}), Course::Idle);
-    assert_eq!(course_of("Completed", None, |_| {}), Course::Idle, "the status belongs to an earlier clone");
-    assert_eq!(course_of("Completed", None, complete_clone), Course::Join);
+    assert_eq!(course_of("", None, |_| {}), CloneProgress::Idle);
+    assert_eq!(course_of("Not Started", None, |_| {}), CloneProgress::Idle);
+    assert_eq!(course_of("Completed", None, |_| {}), CloneProgress::Idle, "the status belongs to an earlier clone");
+    assert_eq!(course_of("Completed", None, complete_clone), CloneProgress::Join);
     let joined = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
         let channel = fixture.seen("r1").look.channels[0].clone();
         fixture.seen("x").look.channels.push(channel);
     });
-    assert_eq!(joined, Course::Joined);
+    assert_eq!(joined, CloneProgress::Joined);
     let stopped = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
         let mut channel = fixture.seen("r1").look.channels[0].clone();
         channel.receiver = Receiver::Stopped;
         fixture.seen("x").look.channels.push(channel);
     });
-    assert_eq!(stopped, Course::Join);
+    assert_eq!(stopped, CloneProgress::Join);
     let astray = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
         let look = &mut fixture.seen("x").look;
         look.executed = look.executed.union(&transactions(9, 1));
     });
-    assert_eq!(astray, Course::Astray(transactions(9, 1)));
+    assert_eq!(astray, CloneProgress::Astray(transactions(9, 1)));
     let unknown = course_of("Completed", None, |fixture| {
         fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000);
     });
-    assert_eq!(unknown, Course::Unknown);
+    assert_eq!(unknown, CloneProgress::Unknown);
 }
 
 #[test]

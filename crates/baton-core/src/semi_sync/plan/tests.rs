@@ -88,7 +88,7 @@ impl Fixture {
             self.cluster.snapshot.ledger.written = Some(record);
             return true;
         }
-        let Some(Duty { server, action, .. }) = duties.into_iter().next() else { return false };
+        let Some(PlannedAction { server, action, .. }) = duties.into_iter().next() else { return false };
         let name = server.host().to_owned();
         let attached = self.attached();
         match action {

@@ -1,0 +1,151 @@
+//! Names of earlier releases that the library keeps for existing programs. They are hidden from its documentation.
+
+use crate::{
+    api::mysql_registration::{AuditEntry, MaintenanceWindow},
+    core::{
+        id::ServerAddr,
+        recovery::{Recovery, Switchover},
+    },
+    engine::ports::JournalError,
+    http::orchestrator::cluster::Cluster,
+    k8s::{
+        controller::status::StatusInput,
+        deadline::CallError,
+        fleets::{Fleet, Fleets, SyncResult},
+        jobs::{Jobs, said::PodResult},
+        records::{Records, executor::DelegationState, hooks::HookRunState},
+        routing::{Routing, RoutingError, ServiceConfig, readers::Readers},
+        switch::Switch,
+        switchovers::Switchovers,
+    },
+    routing::{
+        consul::{ConsulError, ConsulKeys},
+        dns::{DnsError, DnsRoute},
+        haproxy::{BackendServer, HaProxyError},
+        proxysql::{AdminInterface, Group, ProxySqlError},
+    },
+};
+use std::{collections::BTreeSet, time::Duration};
+
+#[doc(hidden)]
+impl Fleet {
+    pub fn wishes_as(&self, other: &Self) -> bool {
+        Self::has_same_spec(self, other)
+    }
+}
+
+#[doc(hidden)]
+impl Fleets {
+    pub async fn show(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
+        Self::write_status(self, fleet, found).await
+    }
+}
+
+#[doc(hidden)]
+impl Cluster {
+    pub fn rest(&self, addr: &ServerAddr) -> Option<MaintenanceWindow> {
+        Self::maintenance_window(self, addr)
+    }
+
+    pub fn head(&self) -> Option<&ServerAddr> {
+        Self::primary(self)
+    }
+}
+
+#[doc(hidden)]
+impl StatusInput {
+    pub fn under_way(&self) -> bool {
+        Self::is_recovering(self)
+    }
+
+    pub fn silent(&self) -> bool {
+        Self::primary_unreachable(self)
+    }
+}
+
+#[doc(hidden)]
+impl Jobs {
+    pub async fn told(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
+        Self::pod_result(self, namespace, uid).await
+    }
+}
+
+#[doc(hidden)]
+impl Records {
+    pub async fn look(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
+        Self::read_delegation_state(self, name, identity).await
+    }
+
+    pub async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        Self::delegate_to_job(self, recovery).await
+    }
+
+    pub async fn ran(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
+        Self::save_hook_runs(self, recovery, runs).await
+    }
+
+    pub async fn doubt(&self, addr: &ServerAddr, record: &str, reason: &str) -> Result<(), JournalError> {
+        Self::mark_possibly_confirmed(self, addr, record, reason).await
+    }
+}
+
+#[doc(hidden)]
+impl Routing {
+    pub fn wish(&self) -> &ServiceConfig {
+        Self::config(self)
+    }
+}
+
+#[doc(hidden)]
+impl Readers {
+    pub async fn lead(
+        &self,
+        config: &ServiceConfig,
+        to: &BTreeSet<ServerAddr>,
+        leaving: &BTreeSet<ServerAddr>,
+    ) -> Result<bool, RoutingError> {
+        Self::route_to(self, config, to, leaving).await
+    }
+}
+
+#[doc(hidden)]
+impl Switch {
+    pub fn deeds(&self) -> Vec<AuditEntry> {
+        Self::audit_entries(self)
+    }
+}
+
+#[doc(hidden)]
+impl Switchovers {
+    pub async fn ran(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
+        Self::save_hook_runs(self, switchover, runs).await
+    }
+}
+
+#[doc(hidden)]
+impl ConsulKeys {
+    pub async fn lead_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
+        Self::point_to(self, to, epoch, limit).await
+    }
+}
+
+#[doc(hidden)]
+impl DnsRoute {
+    pub async fn lead_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
+        Self::point_to(self, host, epoch, limit).await
+    }
+}
+
+#[doc(hidden)]
+impl BackendServer {
+    pub async fn lead_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
+        Self::point_to(self, to, limit).await
+    }
+}
+
+#[doc(hidden)]
+impl AdminInterface {
+    pub async fn lead_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
+        Self::point_to(self, groups, limit).await
+    }
+}
