@@ -20,7 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use baton::http::{access::Method, page::Source};
+use baton::http::{access::Method, ui::Source};
 use clap::Parser;
 use tokio::{io::AsyncBufReadExt, time::sleep};
 use tokio_util::sync::CancellationToken;

@@ -8,8 +8,8 @@ use std::{
 };
 
 use baton::{
-    app::fleets::answer,
-    core::gtid::GtidSet,
+    controllers::fleet::response,
+    core::model::gtid::GtidSet,
     import::{Options, mha},
 };
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ fn compare<T>(name: &str, usual: usize, input: fn(usize) -> String, parse: impl 
 }
 
 fn main() {
-    compare("inventory rows", 1000, inventory, |text| answer::parse(text.as_bytes(), "").unwrap());
+    compare("inventory rows", 1000, inventory, |text| response::parse(text.as_bytes(), "").unwrap());
     compare("GTID sources", 100, gtid_set, |text| text.parse::<GtidSet>().unwrap());
     compare("MHA servers", 12, mha_file, |text| mha::import(text, None, "shop", &Options::default()).unwrap());
 }

@@ -23,7 +23,7 @@ use std::{
 
 use anyhow::{Context, bail};
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{
         folder::Folder,
         kubernetes::{Kubernetes, Operator, condition},

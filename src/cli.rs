@@ -17,10 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     api::crds,
-    app::{self, AppError, Settings, allowed_routes::AllowedRoutes, reload::Files},
-    core::{election::Timing, printable},
-    http::description,
+    controllers::routing::allowed::AllowedRoutes,
+    core::{election::Timing, report::printable},
+    http::{backend::reload::Files, openapi},
     import::orchestrator::reload,
+    operator::{self, AppError, Settings},
     telemetry::{
         logging::{self, Format, Level},
         monitoring,
@@ -178,7 +179,7 @@ pub fn main() -> ExitCode {
     }
     match Cli::parse().command {
         Command::Crds => print(crds::render()),
-        Command::Openapi => print(description::render()),
+        Command::Openapi => print(openapi::render()),
         Command::Alerts { runbooks } => print(monitoring::rules(&runbooks)),
         Command::Operator(operator) => run(*operator),
         Command::Job(job) => job::run(job),
@@ -239,7 +240,7 @@ fn run(operator: Operator) -> ExitCode {
         // shuts down gracefully on SIGTERM.
         let signals = Signals::new()?;
         Ok::<_, std::io::Error>(tokio::select! {
-            outcome = app::run(settings, stop.clone()) => Some(outcome),
+            outcome = operator::run(settings, stop.clone()) => Some(outcome),
             () = signals.second(&stop) => None,
         })
     });

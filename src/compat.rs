@@ -1,31 +1,70 @@
 //! Names of earlier releases that the library keeps for existing programs. They are hidden from its documentation.
 
+use std::{collections::BTreeSet, time::Duration};
+
 use crate::{
     api::mysql_registration::{AuditEntry, MaintenanceWindow},
+    controllers::{
+        cluster::status::StatusInput,
+        failover::{
+            records::{Records, executor::DelegationState, hooks::HookRunState},
+            switchovers::Switchovers,
+        },
+        fleet::resource::{Fleet, Fleets, SyncResult},
+        routing::{
+            clients::{
+                consul::{ConsulError, ConsulKeys},
+                dns::{DnsError, DnsRoute},
+                haproxy::{BackendServer, HaProxyError},
+                proxysql::{AdminInterface, Group, ProxySqlError},
+            },
+            services::{Routing, RoutingError, ServiceConfig, readers::Readers},
+        },
+    },
     core::{
-        id::ServerAddr,
-        recovery::{Recovery, Switchover},
+        failover::recovery::{Recovery, Switchover},
+        model::id::ServerAddr,
     },
     engine::ports::JournalError,
     http::orchestrator::cluster::Cluster,
     k8s::{
-        controller::status::StatusInput,
         deadline::CallError,
-        fleets::{Fleet, Fleets, SyncResult},
-        jobs::{Jobs, said::PodResult},
-        records::{Records, executor::DelegationState, hooks::HookRunState},
-        routing::{Routing, RoutingError, ServiceConfig, readers::Readers},
-        switch::Switch,
-        switchovers::Switchovers,
-    },
-    routing::{
-        consul::{ConsulError, ConsulKeys},
-        dns::{DnsError, DnsRoute},
-        haproxy::{BackendServer, HaProxyError},
-        proxysql::{AdminInterface, Group, ProxySqlError},
+        jobs::{Jobs, diagnostics::PodResult},
+        recovery_switch::Switch,
     },
 };
-use std::{collections::BTreeSet, time::Duration};
+
+pub use crate::{controllers::routing::clients as routing, render as words};
+
+/// The former location of [`crate::http_client`].
+pub mod hooks {
+    pub use crate::http_client::{self as http, fill};
+}
+
+/// The former name of [`crate::operator`], with the modules that it had.
+pub mod app {
+    pub use crate::{
+        controllers::failover::traces,
+        http::backend::reload,
+        jobs::{export, failover as job},
+        operator::*,
+    };
+}
+
+/// Former modules of [`crate::k8s`].
+pub(crate) mod k8s_paths {
+    pub use crate::{
+        controllers::{
+            cluster as controller,
+            failover::{operations, records, retention as past, switchovers},
+            fleet::resource as fleets,
+            hooks::job as hooks,
+            quarantine::export_job as exports,
+            routing::services as routing,
+        },
+        k8s::{recovery_switch as switch, requests as asked},
+    };
+}
 
 #[doc(hidden)]
 impl Fleet {

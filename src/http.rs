@@ -2,6 +2,11 @@
 //! Kubernetes resources, so nothing that keeps a cluster available ever waits for an HTTP request.
 
 pub mod access;
-pub mod description;
+pub mod backend;
+pub mod openapi;
 pub mod orchestrator;
-pub mod page;
+pub mod ui;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{openapi as description, ui as page};

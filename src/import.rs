@@ -25,7 +25,7 @@ pub mod text;
 use manifest::Object;
 use report::Report;
 
-use crate::core::printable;
+use crate::core::report::printable;
 
 /// Maximum number of errors in a refusal, and of warnings or notes of one kind in a report.
 const PROBLEMS_MAX: usize = 20;

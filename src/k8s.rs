@@ -2,29 +2,25 @@
 //! The decisions behind these writes are made in the core and the engine.
 
 pub mod apply;
-pub mod asked;
-mod audit;
-mod cache;
+pub(crate) mod audit;
+pub(crate) mod cache;
 pub mod changes;
 pub mod client;
 pub mod conditions;
-pub mod controller;
 pub mod deadline;
 pub mod events;
-pub mod exports;
-pub mod fleets;
-pub mod hooks;
 pub mod jobs;
 pub mod lease;
 pub mod mirror;
 pub(crate) mod names;
-pub mod operations;
-pub mod past;
-pub mod records;
+pub(crate) mod priority;
+pub mod recovery_switch;
 pub mod registrations;
+pub mod requests;
 pub mod reviews;
-pub mod routing;
 pub mod secrets;
 pub mod settings;
-pub mod switch;
-pub mod switchovers;
+pub(crate) mod write_metrics;
+
+#[doc(hidden)]
+pub use crate::compat::k8s_paths::*;

@@ -5,15 +5,17 @@
 #[doc(inline)]
 pub use {baton_api as api, baton_core as core, baton_engine as engine, baton_mysql as mysql};
 
-pub mod app;
 pub mod cli;
 mod compat;
-pub mod hooks;
+pub mod controllers;
 pub mod http;
+pub mod http_client;
 pub mod import;
+pub mod jobs;
 pub mod k8s;
+pub mod operator;
 pub mod plugin;
-pub mod routing;
+pub mod render;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -23,4 +25,6 @@ pub mod testing {
     pub mod history;
     pub mod writers;
 }
-pub mod words;
+
+#[doc(hidden)]
+pub use compat::*;

@@ -4,7 +4,7 @@
 //! goes through a [`Session`], which tests construct with a fake API server and terminal.
 
 pub mod ack;
-mod anonymous;
+mod anonymize;
 pub mod doctor;
 pub mod explain;
 pub mod failover;
@@ -14,12 +14,12 @@ mod live;
 mod log_line;
 pub mod logs;
 pub mod maintenance;
-mod named;
 pub mod output;
 pub mod pause;
 mod reader;
 mod redact;
 pub mod report;
+mod resolve;
 pub mod session;
 pub mod simulate;
 mod spec;

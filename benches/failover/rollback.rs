@@ -7,7 +7,7 @@ use baton::testing::{kubernetes::Operator, process::Signal, servers::Server};
 use serde_json::Value;
 use tokio::time::sleep;
 
-/// Failpoint at which the operator sends itself SIGSTOP (`src/app/strike.rs`). Without it, the switchover would advance
+/// Failpoint at which the operator sends itself SIGSTOP (`src/controllers/cluster/failpoint.rs`). Without it, the switchover would advance
 /// before the target is dead.
 pub(super) const FAILPOINT: &str = "STOP after:BlockWrites";
 /// Timeout for the operator to reach the failpoint.

@@ -1,8 +1,8 @@
 //! Fuzz targets for Baton's own parsers; `dev/fuzz.sh` runs them. A target panics if a parser panics or breaks a property.
 
 use baton::{
-    app::fleets::answer,
-    core::gtid::GtidSet,
+    controllers::fleet::response,
+    core::model::gtid::GtidSet,
     import::{
         Options, mha,
         shell::{
@@ -53,7 +53,7 @@ fn gtid_set(input: &[u8]) {
 
 fn inventory(input: &[u8]) {
     for pointer in ["", "/results"] {
-        drop(answer::parse(input, pointer));
+        drop(response::parse(input, pointer));
     }
 }
 

@@ -14,7 +14,7 @@ use axum::{
     routing::{get, post},
 };
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{
         history::{History, Summary, Verdict},
         writers::{Config, Writers, check},

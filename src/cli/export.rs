@@ -8,8 +8,8 @@ use secrecy::SecretString;
 
 use super::fail;
 use crate::{
-    app::export::{self, ExportRequest, s3},
-    core::{gtid::GtidSet, id::ServerAddr},
+    core::model::{gtid::GtidSet, id::ServerAddr},
+    jobs::export::{self, ExportRequest, s3},
     mysql::options::{Account, Pem, Tls, TlsMode},
     telemetry::logging::{self, Format, Level},
 };

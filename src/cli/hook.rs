@@ -8,18 +8,18 @@ use secrecy::SecretString;
 
 use super::fail;
 use crate::{
+    controllers::routing::clients::dns::{DnsRoute, Key},
     core::{
-        hook::variables::NAMES,
-        id::ServerAddr,
-        redact::{header_secrets, redact, unlike_user},
+        failover::hook::variables::NAMES,
+        model::id::ServerAddr,
+        report::redact::{header_secrets, redact, unlike_user},
     },
-    hooks::http::{self, Request},
+    http_client::{self, Request},
     mysql::{
         error::SessionError,
         options::{Account, Pem},
         statement::Database,
     },
-    routing::dns::{DnsRoute, Key},
 };
 
 /// Key in an `http` hook's Secret that holds the CA for verifying the server. All other keys are sent as headers.
@@ -172,7 +172,7 @@ async fn send(args: Http) -> Result<String, String> {
     };
     // An error page may quote the request's headers.
     let secrets = request.secret_headers.values().flat_map(|value| header_secrets(value));
-    let status = http::send(&request, &variables()).await.map_err(|error| redact(&error, secrets))?;
+    let status = http_client::send(&request, &variables()).await.map_err(|error| redact(&error, secrets))?;
     Ok(format!("the server responded with HTTP {status}"))
 }
 

@@ -10,15 +10,13 @@ use super::{
     fail,
 };
 use crate::{
-    app::{
-        JobSettings,
-        job::{self, JobError, JobOutcome, Settings},
-    },
-    core::recovery::Phase,
+    core::failover::recovery::Phase,
+    jobs::failover::{self, JobError, JobOutcome, Settings},
     k8s::jobs::{
         options::{Metadata, PodOptions, PodSecurityContext, ResourceRequirements, parse},
         pod::Setup,
     },
+    operator::JobSettings,
     telemetry::logging::{self, Level},
 };
 
@@ -161,7 +159,7 @@ fn run_failover(failover: Failover) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.to_string(), 1),
     };
-    let outcome = runtime.block_on(job::run(settings));
+    let outcome = runtime.block_on(failover::run(settings));
     runtime.shutdown_background();
     match outcome {
         Ok(JobOutcome::Idle(reason)) => {

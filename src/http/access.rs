@@ -4,8 +4,8 @@
 mod browser;
 pub mod caller;
 mod connections;
+mod credentials;
 mod failures;
-mod given;
 pub mod proxy;
 mod refusal;
 pub(super) mod rules;
@@ -37,8 +37,8 @@ use tokio::{
 
 use self::{
     caller::Caller,
+    credentials::Credentials,
     failures::{Failures, LoginKey, LoginQueues},
-    given::Credentials,
     proxy::Proxies,
     refusal::Refusal,
     server::Peer,

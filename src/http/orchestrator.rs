@@ -6,25 +6,24 @@
 //! Errors are always envelopes, because `orchestrator-client` takes eleven seconds to give up on any other response.
 
 mod acks;
-pub mod acts;
 pub mod analysis;
-mod audits;
+pub(super) mod audit_log;
 pub mod cluster;
+mod discovery;
 mod downtime;
 mod fields;
+pub mod health;
 pub mod instance;
-mod known;
-pub(super) mod log;
-pub mod meta;
 mod moves;
 pub mod names;
+pub mod operations;
 pub(super) mod paths;
 mod pools;
 mod preconditions;
 mod reads;
 mod recover;
 pub mod recovery;
-mod refused;
+mod recovery_history;
 mod registrations;
 mod restart;
 pub mod table;
@@ -32,6 +31,11 @@ mod tags;
 mod takeover;
 pub mod timestamps;
 pub mod tree;
+pub(crate) mod unsupported;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{health as meta, operations as acts};
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -49,9 +53,9 @@ use tower::{Layer, util::MapRequestLayer};
 use tower_http::compression::CompressionLayer;
 
 use self::{
-    acts::ActionRequest,
     cluster::Cluster,
-    meta::Node,
+    health::Node,
+    operations::ActionRequest,
     table::{Call, Table},
 };
 use crate::{
@@ -59,7 +63,7 @@ use crate::{
         MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchover,
         mysql_registration::AuditEntry,
     },
-    core::{
+    core::model::{
         gtid::GtidSet,
         id::{ClusterKey, ServerAddr},
     },
@@ -237,11 +241,15 @@ pub fn router(clusters: Backend) -> Router {
 }
 
 fn table() -> Table {
-    let api =
-        reads::routes().merge(acts::routes()).merge(moves::routes()).merge(recover::routes()).merge(known::routes());
+    let api = reads::routes()
+        .merge(operations::routes())
+        .merge(moves::routes())
+        .merge(recover::routes())
+        .merge(discovery::routes());
     let api = api.merge(registrations::routes()).merge(tags::routes()).merge(pools::routes());
-    let api = api.merge(audits::routes()).merge(log::routes()).merge(acks::routes()).merge(restart::routes());
-    api.merge(takeover::routes()).merge(meta::routes()).merge(refused::routes())
+    let api =
+        api.merge(recovery_history::routes()).merge(audit_log::routes()).merge(acks::routes()).merge(restart::routes());
+    api.merge(takeover::routes()).merge(health::routes()).merge(unsupported::routes())
 }
 
 /// Returns the description of every API call.

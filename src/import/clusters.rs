@@ -10,7 +10,7 @@ use crate::{
     },
     core::{
         fleet::{Inventory, Listed, Row},
-        id::{ServerAddr, is_cluster_name},
+        model::id::{ServerAddr, is_cluster_name},
     },
 };
 

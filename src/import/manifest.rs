@@ -15,7 +15,7 @@ use crate::{
         crds::{self, RenderError},
         mysql_fleet::{INTERVAL, Prune, Seed, Source},
     },
-    core::printable,
+    core::report::printable,
 };
 
 /// Base name of the Secret with Baton's MySQL account. An import prefixes it with the name of the cluster or fleet.

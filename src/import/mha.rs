@@ -20,7 +20,7 @@ use crate::{
         MysqlClusterSpec,
         mysql_cluster::{Mode, PromotionRule, Server, WriteCanary},
     },
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
 };
 
 pub use settings::GROUPS;

@@ -12,7 +12,7 @@ use super::{
     settings::{Becomes, Group, nearest},
     shortened,
 };
-use crate::core::printable;
+use crate::core::report::printable;
 
 /// Maximum displayed length of a value, in characters.
 const VALUE_LEN_MAX: usize = 80;

@@ -155,7 +155,7 @@ fn quoted(value: &str, context: QuoteContext) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::hook::variables::NAMES;
+    use crate::core::failover::hook::variables::NAMES;
 
     #[test]
     fn every_token_is_a_variable_that_hooks_get() {

@@ -13,7 +13,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::deadline::{CallError, call};
 use crate::{
     api::{FIELD_MANAGER, GROUP, VERSION},
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
 };
 
 /// Applies `object`, forcing field conflicts, and returns the object as the API server stored it.

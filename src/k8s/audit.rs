@@ -21,7 +21,7 @@ pub(super) struct Entry {
 }
 
 /// A kind of object that holds audit entries.
-pub(super) trait Audited: Resource<DynamicType = ()> {
+pub(crate) trait Audited: Resource<DynamicType = ()> {
     /// Returns the name of the object's `MysqlCluster`, and the object's audit entries.
     fn entries(&self) -> (String, Vec<Entry>);
 }
@@ -83,7 +83,7 @@ fn created(object: &impl ResourceExt) -> String {
 }
 
 /// Logs the entries that were added and removed between two versions of an object. `None`: the object does not exist.
-pub(super) fn log_change<K: Audited>(before: Option<&DeserializeGuard<K>>, after: Option<&DeserializeGuard<K>>) {
+pub(crate) fn log_change<K: Audited>(before: Option<&DeserializeGuard<K>>, after: Option<&DeserializeGuard<K>>) {
     let [before, after] = [before, after].map(|object| object.and_then(|object| object.0.as_ref().ok()));
     log_missing(before, after, "audit entry removed");
     log_missing(after, before, "audit entry added");

@@ -19,7 +19,7 @@ use kube::{
 };
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 
-pub(super) use self::{
+pub(crate) use self::{
     list::list_as,
     metadata::{excess, lacks_finalizers},
 };
@@ -29,7 +29,7 @@ use super::mirror;
 const PAGE: u32 = 10;
 
 /// A kind whose objects the operator keeps in memory.
-pub(super) trait Trim: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static {
+pub(crate) trait Trim: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static {
     /// Objects per page of a list.
     const PAGE: u32 = PAGE;
 
@@ -90,7 +90,7 @@ fn trimming<K: Trim>(api: Api<K>) -> Api<Trimmed<K>> {
 }
 
 /// Like [`mirror::watch`], but yields trimmed objects.
-pub(super) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Result<Event<K>>> {
+pub(crate) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Result<Event<K>>> {
     let unwrap = |event: Event<Trimmed<K>>| match event {
         Event::Init => Event::Init,
         Event::InitApply(object) => Event::InitApply(object.0),
@@ -102,7 +102,7 @@ pub(super) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<
 }
 
 /// Lists all objects, trimmed. The caller sets the deadline.
-pub(super) async fn list<K: Trim>(api: &Api<K>) -> kube::Result<Vec<K>> {
+pub(crate) async fn list<K: Trim>(api: &Api<K>) -> kube::Result<Vec<K>> {
     list_as(&trimming(api.clone()), |object| object.0).await
 }
 

@@ -17,7 +17,7 @@ use crate::{
         ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT, ANNOTATION_PAUSE, MysqlCluster, MysqlFailover,
         mysql_cluster::Maintenance,
     },
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
 };
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.

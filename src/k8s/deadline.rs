@@ -11,7 +11,7 @@ use std::{future::Future, time::Duration};
 /// Longest wait for one call.
 pub const CALL: Duration = Duration::from_secs(5);
 /// Longest wait for all pages of a list that is not on the failover path.
-pub(super) const LIST: Duration = Duration::from_secs(60);
+pub(crate) const LIST: Duration = Duration::from_secs(60);
 /// Duration of one watch request. The watch is restarted after that.
 pub const WATCH: Duration = Duration::from_secs(60);
 /// Read timeout of a connection. It is longer than a watch request, so that it closes only dead connections.

@@ -18,8 +18,8 @@ use tokio::{sync::mpsc, time::sleep};
 use super::deadline::call;
 use crate::{
     api::{GROUP, VERSION},
-    core::id::ClusterKey,
-    telemetry::event::{self as telemetry_event, KubernetesEvent},
+    core::model::id::ClusterKey,
+    telemetry::{event as telemetry_event, event::KubernetesEvent},
 };
 
 /// Capacity of the queue of unsent Events.

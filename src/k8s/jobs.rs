@@ -3,9 +3,13 @@
 //! A Job's name is derived from its cluster, record and purpose. The Job therefore exists at most once, however many
 //! leaders try to create it (I10). Kubernetes deletes it together with its cluster, or some time after it has finished.
 
+pub mod diagnostics;
 pub mod options;
 pub mod pod;
-pub mod said;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::diagnostics as said;
 
 use std::{collections::BTreeMap, hash::Hasher};
 
@@ -26,7 +30,7 @@ use super::{
 };
 use crate::{
     api::{FIELD_MANAGER, LABEL_CLUSTER, LABEL_HOOK, LABEL_RECORD},
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
 };
 
 /// Deadline for each API call about a Job. It is short, because a failover may be waiting for the call.

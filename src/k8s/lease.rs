@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     core::{
         election::{Effect, Election, Input, Lost, Outcome, Timing},
-        time::Mono,
+        model::time::Mono,
     },
     engine::ports::{Clock, Leadership},
 };

@@ -4,46 +4,20 @@
 //! The operator writes the object only on request. Expired entries are ignored, and stay in the object until the next
 //! write.
 
-use std::sync::Arc;
-
 use jiff::Timestamp;
 use kube::{Api, Client, api::PostParams};
 
 use super::{
     apply::owned_by,
-    controller::validate::{Desired, promotion_rule},
     deadline::{CallError, call},
-    switch::Recoveries,
 };
 use crate::{
     api::{FIELD_MANAGER, MysqlRegistration, MysqlRegistrationSpec, mysql_registration::AuditEntry},
-    core::id::{ClusterKey, ServerAddr},
+    core::model::id::ClusterKey,
 };
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const CAS_ATTEMPTS_MAX: u32 = 10;
-
-/// Merges a cluster's registration and the global recovery switch into its desired state.
-///
-/// Servers with a registered downtime or maintenance are put under maintenance, and registered promotion rules are
-/// added. If recoveries are disabled globally, the cluster is paused.
-#[must_use]
-pub fn merge_registration(
-    mut desired: Desired,
-    registered: &MysqlRegistrationSpec,
-    recoveries: &Recoveries,
-) -> Desired {
-    if let Recoveries::Disabled(reason) = recoveries {
-        (desired.policy.paused, desired.policy.all_paused) = (true, Some(reason.clone()));
-    }
-    let addr = |server: &str| server.parse::<ServerAddr>().ok();
-    let downtimes = registered.downtimes.iter().chain(&registered.maintenance);
-    desired.policy.maintenance.extend(downtimes.filter_map(|entry| addr(&entry.server)));
-    let rules = registered.candidates.iter().filter_map(|one| Some((addr(&one.server)?, promotion_rule(one.rule))));
-    desired.policy.promotion.registered = rules.collect();
-    desired.registered = Arc::new(registered.clone());
-    desired
-}
 
 /// Reads a cluster's registration, including its expired entries. Returns an empty one if it does not exist or reading
 /// it is forbidden.
@@ -125,7 +99,10 @@ pub async fn append_audit_entry(
 
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::{append_audit_entry as note, merge_registration as honouring};
+pub use {
+    self::append_audit_entry as note,
+    crate::compat::k8s_paths::controller::registration::merge_registration as honouring,
+};
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,7 @@ use super::{
     deadline::{CallError, call},
     names,
 };
-use crate::core::{reason::Reason, redact::redact};
+use crate::core::report::{reason::Reason, redact::redact};
 
 /// The keys of a route's Secret that hold a password, a token or a TSIG key.
 const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{deadline::call, registrations};
 use crate::{
     api::{GROUP, MysqlCluster, VERSION, mysql_registration::AuditEntry},
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
 };
 
 const MANAGER: &str = "baton-orchestrator-settings";

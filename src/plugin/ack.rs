@@ -8,14 +8,12 @@ use kube::{
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, print_progress},
-    named::{self, Named},
     output,
+    resolve::{self, Named},
     session::{MANAGER, api_call},
 };
 use crate::{
-    api::MysqlFailover,
-    k8s::{changes, records::history::is_unacknowledged},
-    words::record,
+    api::MysqlFailover, controllers::failover::records::history::is_unacknowledged, k8s::changes, render::record,
 };
 
 /// Arguments of `ack`.
@@ -36,7 +34,7 @@ pub struct AckArgs {
 /// # Errors
 /// [`PluginError`] if the target is missing or ambiguous, or an API request or the output fails.
 pub async fn run(session: &mut Session, args: &AckArgs) -> Result<CommandOutcome, PluginError> {
-    let records = match named::find(&session.access, &args.target).await? {
+    let records = match resolve::find(&session.access, &args.target).await? {
         Named::Record(record) => vec![*record],
         Named::Cluster(name) => unacknowledged(session.access.records(&name).await?),
     };

@@ -13,8 +13,8 @@ use crate::{
         MysqlCluster,
         mysql_cluster::{AnalysisStatus, TlsMode},
     },
-    core::{analysis::Code, network::Network, reason::Reason},
-    words::{cluster::condition, pods::PodNames, times},
+    core::{diagnose::analysis::Code, model::network::Network, report::reason::Reason},
+    render::{cluster::condition, pods::PodNames, times},
 };
 
 /// The runbook, with one section per analysis code.

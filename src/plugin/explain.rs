@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, mysql_failover::LostRole},
-    words::{cluster, command, pods::PodNames, record, times},
+    render::{cluster, command, pods::PodNames, record, times},
 };
 
 /// Maximum age of a record that `explain` shows, measured from its start.

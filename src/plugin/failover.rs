@@ -6,7 +6,7 @@ use kube::{ResourceExt, api::PostParams};
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
-    named,
+    resolve,
     session::{MANAGER, api_call},
 };
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
             status::{FailoverPhase, StepStatus},
         },
     },
-    words::{cluster::condition, command, pods::PodNames, record, times},
+    render::{cluster::condition, command, pods::PodNames, record, times},
 };
 
 /// Arguments of `failover`.
@@ -49,8 +49,8 @@ pub struct FailoverArgs {
 pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let candidate = args.candidate.as_ref().map(|wanted| named::server(&cluster, &pods, wanted)).transpose()?;
-    let gone: Vec<_> = args.gone.iter().map(|gone| named::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
+    let candidate = args.candidate.as_ref().map(|wanted| resolve::server(&cluster, &pods, wanted)).transpose()?;
+    let gone: Vec<_> = args.gone.iter().map(|gone| resolve::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
     if !args.yes {
         match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}

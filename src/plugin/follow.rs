@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{CommandOutcome, Output, PluginError, Session, Wait, output, session::Kind};
-use crate::words::pods::PodNames;
+use crate::render::pods::PodNames;
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

@@ -4,14 +4,13 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    CommandOutcome, Output, PluginError, Session,
-    named::{self, Named},
-    output,
+    CommandOutcome, Output, PluginError, Session, output,
+    resolve::{self, Named},
     table::{indented, table},
 };
 use crate::{
     api::{MysqlFailover, MysqlSwitchover},
-    words::{
+    render::{
         history::{self, Entry, Kind, TimelineEntry},
         pods::PodNames,
         record, times,
@@ -24,7 +23,7 @@ use crate::{
 /// [`PluginError`] if the target is missing or ambiguous, or an API request or the output fails.
 pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<CommandOutcome, PluginError> {
     let now = session.now();
-    let text = match named::find(&session.access, target).await? {
+    let text = match resolve::find(&session.access, target).await? {
         Named::Record(found) if !output.is_text() => {
             let found: MysqlFailover = session.access.reader(output).get(&found.name_any()).await?;
             output::object(&found, output)?.unwrap_or_default()

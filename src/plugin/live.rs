@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     api::MysqlCluster,
-    core::prognosis::OperatorResponse,
+    core::report::prediction::OperatorResponse,
     k8s::deadline::{CallError, within},
 };
 

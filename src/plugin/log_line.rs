@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use crate::words::pods::PodNames;
+use crate::render::pods::PodNames;
 
 /// One line of a pod's log.
 #[derive(Debug, Clone, PartialEq, Eq)]

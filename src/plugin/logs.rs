@@ -18,14 +18,14 @@ use super::{
     Access, CommandOutcome, PluginError, Session,
     follow::tolerate_transient,
     log_line::{Line, LogFilter, lines, readable},
-    named::{self, Named},
+    resolve::{self, Named},
     session::api_call,
 };
 use crate::{
     api::{LABEL_CLUSTER, LABEL_RECORD},
-    core::printable,
+    core::report::printable,
     k8s::{deadline::CallError, jobs::label},
-    words::pods::PodNames,
+    render::pods::PodNames,
 };
 
 /// Polling interval for `--follow`.
@@ -62,7 +62,7 @@ pub struct LogsArgs {
 pub async fn run(session: &mut Session, args: &LogsArgs) -> Result<CommandOutcome, PluginError> {
     let namespace = session.access.namespace.clone();
     let mut since = session.now() - args.since;
-    let (name, record) = match named::find(&session.access, &args.target).await? {
+    let (name, record) = match resolve::find(&session.access, &args.target).await? {
         Named::Cluster(name) => (name, None),
         Named::Record(record) => {
             since = record.began().map_or(since, |began| began - BEFORE);

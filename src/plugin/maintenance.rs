@@ -4,14 +4,14 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{
-    Access, CommandOutcome, Output, PluginError, Session, Wait, named,
+    Access, CommandOutcome, Output, PluginError, Session, Wait, resolve,
     spec::{Change, change},
 };
 use crate::{
     api::{MysqlCluster, MysqlRegistrationSpec, common::Duration},
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
     k8s::{changes, registrations},
-    words::pods::PodNames,
+    render::pods::PodNames,
 };
 
 /// Arguments of `maintenance`.
@@ -60,7 +60,7 @@ pub async fn run(session: &mut Session, args: &MaintenanceArgs) -> Result<Comman
         Change { cluster, field: "maintenance", pause: None, done: &done, wait: args.wait, output: args.output };
     change(session, update, |cluster| {
         // Reject an unknown server. With a typo, the intended server would silently not be under maintenance.
-        named::servers(cluster, &pods, server)?;
+        resolve::servers(cluster, &pods, server)?;
         Ok(json!(changes::maintenance(&cluster.spec.maintenance, server, entry.clone(), now)))
     })
     .await
@@ -76,7 +76,7 @@ async fn end_registered(
     who: &str,
 ) -> Result<(), PluginError> {
     let object: MysqlCluster = access.get(cluster).await?;
-    let servers = named::servers(&object, pods, server)?;
+    let servers = resolve::servers(&object, pods, server)?;
     // For a user who may not read the registration, this returns an empty one, so the command still updates
     // `spec.maintenance`.
     let before = registrations::registered(&access.client, &access.namespace, cluster).await?;

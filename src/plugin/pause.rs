@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     k8s::changes,
-    words::{cluster::restriction_lines, command},
+    render::{cluster::restriction_lines, command},
 };
 
 /// Arguments of `pause` and `resume`.

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistration},
-    core::printable,
-    words::pods::PodNames,
+    core::report::printable,
+    render::pods::PodNames,
 };
 
 /// Maximum number of concurrent requests for the pods of several clusters.

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{
     CommandOutcome, PluginError, Session,
-    anonymous::Anonymizer,
+    anonymize::Anonymizer,
     live,
     log_line::{Line, LogFilter, readable},
     logs::{self, Operator},
@@ -26,8 +26,8 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover},
-    core::printable,
-    words::pods::PodNames,
+    core::report::printable,
+    render::pods::PodNames,
 };
 
 /// Arguments of `report`.

@@ -16,7 +16,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::PluginError;
 use crate::{
-    core::printable,
+    core::report::printable,
     k8s::{
         client::load,
         deadline::{CallError, within},

@@ -2,16 +2,18 @@
 
 use serde_json::json;
 
-use super::{CommandOutcome, Output, PluginError, Session, live, logs::Operator, named, output, table::indented};
+use super::{CommandOutcome, Output, PluginError, Session, live, logs::Operator, output, resolve, table::indented};
 use crate::{
     api::MysqlCluster,
     core::{
-        prognosis::{FailurePrediction, OperatorResponse, PredictedAction, PredictedHook},
-        reason::Reason,
-        recovery::CandidateRecord,
-        status::Role,
+        failover::recovery::CandidateRecord,
+        report::{
+            prediction::{FailurePrediction, OperatorResponse, PredictedAction, PredictedHook},
+            reason::Reason,
+            status::Role,
+        },
     },
-    words::{pods::PodNames, record},
+    render::{pods::PodNames, record},
 };
 
 /// Arguments of `simulate kill`.
@@ -34,7 +36,7 @@ pub struct SimulateArgs {
 pub async fn kill(session: &mut Session, args: &SimulateArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let server = named::server(&cluster, &pods, &args.server)?;
+    let server = resolve::server(&cluster, &pods, &args.server)?;
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
     let response: OperatorResponse<FailurePrediction> =
         live::query(&session.access, &args.operator, &cluster, &format!("kill/{uid}/{server}")).await?;

@@ -13,7 +13,7 @@ use super::{
     output,
     session::{MANAGER, api_call},
 };
-use crate::{api::MysqlCluster, k8s::changes, words::gitops};
+use crate::{api::MysqlCluster, k8s::changes, render::gitops};
 
 /// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
 const ATTEMPTS_MAX: u32 = 5;

@@ -14,7 +14,7 @@ use crate::{
         mysql_cluster::{AnalysisStatus, QuarantineStatus},
         mysql_failover::LostRole,
     },
-    words::{
+    render::{
         cluster::{advice, condition, problems, quarantine_reason, worst},
         pods::PodNames,
         record, times,

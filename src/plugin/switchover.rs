@@ -7,7 +7,7 @@ use kube::{ResourceExt, api::PostParams};
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
-    named,
+    resolve,
     session::{MANAGER, api_call},
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
         common::Duration,
         mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
-    words::{pods::PodNames, record, times},
+    render::{pods::PodNames, record, times},
 };
 
 /// Arguments of `switchover`.
@@ -48,7 +48,7 @@ pub struct SwitchoverArgs {
 pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<CommandOutcome, PluginError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let to = args.to.as_ref().map(|to| named::server(&cluster, &pods, to)).transpose()?;
+    let to = args.to.as_ref().map(|to| resolve::server(&cluster, &pods, to)).transpose()?;
     let wanted = object(args, to, session.user().await);
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let created = api_call("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;

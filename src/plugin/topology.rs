@@ -5,8 +5,8 @@ use super::{
 };
 use crate::{
     api::MysqlCluster,
-    core::live::{Live, Servers},
-    words::{
+    core::report::live::{Live, Servers},
+    render::{
         pods::PodNames,
         tree::{self, Node},
     },

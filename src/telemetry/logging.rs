@@ -2,6 +2,8 @@
 //!
 //! Logs go to standard error. Standard output is reserved for the output of commands.
 
+mod targets;
+
 use std::io::{IsTerminal, stderr};
 
 use tracing::Subscriber;
@@ -19,7 +21,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-use crate::core::printable;
+use crate::core::report::printable;
 
 /// Maximum length of a log level string, in bytes.
 pub const LEVEL_LEN_MAX: usize = 1024;
@@ -96,8 +98,7 @@ impl std::fmt::Display for Level {
 
 impl Level {
     fn filter(&self) -> EnvFilter {
-        // Users name these crates by their re-exported paths, but log targets use the crate names.
-        EnvFilter::new(self.0.replace("baton::engine", "baton_engine").replace("baton::mysql", "baton_mysql"))
+        EnvFilter::new(targets::with_current_targets(&self.0))
     }
 }
 
@@ -254,6 +255,24 @@ pub(crate) mod tests {
                 tracing::debug!(target: "baton_engine::cluster", "a pass");
             });
             assert_eq!(lines.len(), expected, "{level}");
+        }
+    }
+
+    #[test]
+    fn directives_with_module_paths_of_earlier_releases_still_apply() {
+        for (level, expected) in [
+            ("warn,baton::k8s=debug", vec!["a record"]),
+            ("warn,baton::app::cluster=debug", vec!["a rebuild"]),
+            ("warn,baton::app=debug", vec!["a record", "a rebuild", "a Job"]),
+            ("baton=debug,baton::app::job=warn", vec!["a record", "a rebuild"]),
+        ] {
+            let lines = Lines::of(level, |_| {
+                tracing::debug!(target: "baton::controllers::failover::records::finalizer", "a record");
+                tracing::debug!(target: "baton_engine::rebuild::track", "a rebuild");
+                tracing::debug!(target: "baton::jobs::failover", "a Job");
+            });
+            let messages: Vec<_> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
+            assert_eq!(messages, expected, "{level}");
         }
     }
 

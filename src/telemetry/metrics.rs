@@ -12,9 +12,11 @@ use prometheus::{
 };
 
 use crate::core::{
-    id::{ClusterKey, Epoch},
-    observation::FailureKind,
-    recovery::Phase,
+    failover::recovery::Phase,
+    model::{
+        id::{ClusterKey, Epoch},
+        observation::FailureKind,
+    },
 };
 use per_cluster::PerCluster;
 

@@ -13,8 +13,8 @@ use sha2::{Digest, Sha256};
 
 use super::metrics::phase_name;
 use crate::core::{
-    id::ClusterKey,
-    recovery::{FailedRole, Loss, Outcome, Phase, Recovery, Timings},
+    failover::recovery::{FailedRole, Loss, Outcome, Phase, Recovery, Timings},
+    model::id::ClusterKey,
 };
 
 /// OTLP span kind `SPAN_KIND_INTERNAL`, for a span that is neither a client nor a server call.
@@ -194,7 +194,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{core::recovery::StepRecord, testing::record};
+    use crate::{core::failover::recovery::StepRecord, testing::record};
 
     const UID: &str = "0b7e0a6c-5f3d-4f0e-9d5c-2f1f7b8a9c01";
 

@@ -18,7 +18,7 @@ use sha2::{Digest, Sha224};
 use tokio::time::{Instant, sleep};
 
 use super::{network::Host, process::Process};
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// API group of Baton's resources.
 const GROUP: &str = "mysql.baton.dev";

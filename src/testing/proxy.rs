@@ -11,7 +11,7 @@ use super::{
     servers::FixtureError,
     topology::{eventually, free_port},
 };
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// HAProxy server whose address the operator sets, as `backend/server`.
 pub const SERVER: &str = "told/primary";

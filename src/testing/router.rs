@@ -10,7 +10,7 @@ use super::{
     servers::FixtureError,
     topology::{eventually, free_port},
 };
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// Shell script that mounts the file `$1` over `/etc/resolv.conf` and then executes the remaining arguments.
 const ASKING: &str = "mount --bind \"$1\" /etc/resolv.conf && shift && exec \"$@\"";

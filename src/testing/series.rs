@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf, str::FromStr, sync::OnceLock};
 
 use super::{conda, process::run};
-use crate::core::version::{Flavor, Version};
+use crate::core::model::version::{Flavor, Version};
 
 /// Error for an unknown series name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -16,7 +16,7 @@ use super::{
     process::{Process, Signal, run},
     series::Series,
 };
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// Timeout for a server to respond after it is started.
 const START_DEADLINE: Duration = Duration::from_secs(60);

@@ -23,7 +23,7 @@ use super::{
     series::Series,
     servers::{FixtureError, Server},
 };
-use crate::core::{id::ServerAddr, version::Flavor};
+use crate::core::model::{id::ServerAddr, version::Flavor};
 
 /// Timeout for replication to start and for a replica to catch up.
 const REPLICATION_DEADLINE: Duration = Duration::from_secs(60);

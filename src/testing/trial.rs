@@ -12,7 +12,7 @@ use super::{
     topology::{Options, Topology},
     writers::{Config, WriterError, Writers, check},
 };
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// Number of rows that must be confirmed before the fault, and again after a rollback.
 const WARM_UP_ROWS: u64 = 200;

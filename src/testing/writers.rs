@@ -13,7 +13,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::history::{Attempt, History, Mark, Verdict};
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 mod client;
 mod table;

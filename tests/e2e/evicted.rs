@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use baton::core::id::ServerAddr;
+use baton::core::model::id::ServerAddr;
 use serde_json::{Value, json};
 
 use super::{

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{
         history::{History, Verdict},
         writers::{Config, Writers, check},

@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{history::History, series::Series, servers::Server, writers::rows},
 };
 use serde_json::Value;

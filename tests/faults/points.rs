@@ -2,7 +2,7 @@
 //! before and after it. Tests check this list against the operator's types, its port traits, the actions in the
 //! failover code and the steps in real records.
 
-use baton::core::recovery::Recovery;
+use baton::core::failover::recovery::Recovery;
 use serde_json::Value;
 
 /// Situation in which the leader fails.
@@ -57,7 +57,7 @@ pub enum At {
     Never(&'static str),
 }
 
-/// All effects, under the names that they pass to [`passing`](../../src/app/strike.rs).
+/// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
 pub const EFFECTS: [(&str, At); 54] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
@@ -157,8 +157,8 @@ mod tests {
     use std::{collections::BTreeSet, fs, path::Path};
 
     use baton::core::{
-        recovery::{Phase, machine::Effect},
-        step::Action,
+        failover::recovery::{Phase, machine::Effect},
+        model::action::Action,
     };
     use serde::{
         Deserialize, Deserializer,
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     const PORTS: &str = include_str!("../../crates/baton-engine/src/ports.rs");
-    const WORLD: &str = include_str!("../../src/app/world.rs");
+    const WORLD: &str = include_str!("../../src/controllers/cluster/ports.rs");
 
     /// A deserializer that captures the variant names of an enum instead of producing a value.
     struct Names<'a>(&'a mut &'static [&'static str]);
@@ -268,7 +268,7 @@ mod tests {
     /// Checks that the failover code does not mention any effect that the list marks as unused.
     #[test]
     fn effects_marked_unused_do_not_occur_in_failover_code() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/baton-core/src/recovery");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/baton-core/src/failover/recovery");
         let sources = fs::read_dir(folder).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
         let sources: String = sources.map(|text| text.split("#[cfg(test)]").next().unwrap().to_owned()).collect();
         let names = |what: &str| {

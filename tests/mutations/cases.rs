@@ -5,22 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baton::{
     core::{
-        analysis::analyse,
-        candidate::{self, Chosen, NoCandidate, SelectionInput},
-        claim::{ExecutorLease, overdue},
+        diagnose::{analysis::analyse, quarantine},
         election::Timing,
-        gtid::GtidSet,
-        observation::{FailureKind, Receiver},
-        policy::{Mode, PromotionRule},
-        quarantine,
-        readiness::assess,
-        rebuild,
-        recovery::{JobReservation, Phase},
-        reopen::{self, Reopening},
-        status::{Acknowledged, Quarantined},
-        throttle::{Failing, Past, Symptom, blocked},
-        time::Mono,
-        version::Version,
+        failover::{
+            candidate::{self, Chosen, NoCandidate, SelectionInput},
+            cooldown::{Failing, Past, Symptom, blocked},
+            executor_lease::{ExecutorLease, overdue},
+            recovery::{JobReservation, Phase},
+            reopen::{self, Reopening},
+        },
+        maintain::rebuild,
+        model::{
+            gtid::GtidSet,
+            observation::{FailureKind, Receiver},
+            policy::{Mode, PromotionRule},
+            time::Mono,
+            version::Version,
+        },
+        report::{
+            readiness::assess,
+            status::{Acknowledged, Quarantined},
+        },
     },
     testing::{
         record::recovery,

@@ -4,10 +4,8 @@
 use std::{collections::VecDeque, ops::ControlFlow};
 
 use baton::core::{
-    observation::Receiver,
-    recovery::machine::{Effect, Event, Gate, Machine},
-    snapshot::Snapshot,
-    time::Mono,
+    failover::recovery::machine::{Effect, Event, Gate, Machine},
+    model::{observation::Receiver, snapshot::Snapshot, time::Mono},
 };
 
 /// Simulated duration of a run, in milliseconds.

@@ -5,15 +5,17 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use baton::{
     core::{
-        id::Epoch,
-        observation::{Failure, FailureKind},
-        policy::{PromotionRule, ServerFacts},
-        recovery::{
+        failover::recovery::{
             Cause, Phase, SWITCHOVER, Stored, Switchover,
             machine::{Effect, Event, Machine},
         },
-        step::ActionError,
-        time::Mono,
+        model::{
+            action::ActionError,
+            id::Epoch,
+            observation::{Failure, FailureKind},
+            policy::{PromotionRule, ServerFacts},
+            time::Mono,
+        },
     },
     testing::snapshot::{Cluster, addr, policy, transactions},
 };

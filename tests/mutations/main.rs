@@ -36,9 +36,9 @@ use std::{fmt::Write, fs, path::Path, time::Instant};
 
 use baton::core::rules::{Rule, switch_off};
 use world::{
-    aimed::{AIMS, LATER, LATER_FROM},
     run::run,
     scenario::{AIMED_FROM, MORE_FROM},
+    targeted::{AIMS, LATER, LATER_FROM},
 };
 
 /// Default number of seeds to try per rule.
@@ -216,7 +216,7 @@ test builds can do, and checks that a test fails. The last column shows what det
 
 - **A simulation seed**, with the violation of [safety.md](safety.md) that it found. `after N` is the number of seeds
   tried. Seeds that failed in the past run first (`crates/baton-engine/tests/simulation/seeds.txt`), then targeted
-  scenarios (`crates/baton-engine/tests/simulation/aimed.rs`), then general seeds.
+  scenarios (`crates/baton-engine/tests/simulation/targeted.rs`), then general seeds.
 - **A dedicated test** in `tests/mutations/`. Some of these use a real MySQL server.
 - **The model checker** (`crates/baton-core/tests/model`), with the invariant that was violated. It explores every
   order of events.

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use baton::{core::observation::FailureKind, engine::facts::History, testing::snapshot};
+use baton::{core::model::observation::FailureKind, engine::facts::History, testing::snapshot};
 use tokio::{
     runtime::Builder,
     time::{Duration, sleep},

@@ -4,13 +4,11 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use baton::{
     core::{
-        id::Epoch,
-        observation::FailureKind,
-        recovery::{
+        failover::recovery::{
             Cause,
             machine::{Effect, Event, Machine},
         },
-        step::Action,
+        model::{action::Action, id::Epoch, observation::FailureKind},
     },
     testing::snapshot::{Cluster, addr, policy},
 };

@@ -1,8 +1,11 @@
 //! Checks for safety rules that a real MySQL server enforces itself, regardless of which operator sends the statement.
 
 use baton::{
-    core::{gtid::GtidSet, rebuild::Plan, time::Mono},
-    mysql::{clone::Cloner, dialect::reign},
+    core::{
+        maintain::rebuild::Plan,
+        model::{gtid::GtidSet, time::Mono},
+    },
+    mysql::{clone::Cloner, dialect::promotion},
     testing::{
         series::Series,
         servers::Account,
@@ -29,8 +32,8 @@ pub fn expired_promotion_lock_keeps_read_only() -> bool {
         let server = &topology.servers[0];
         server.query("SET GLOBAL read_only = ON").await.unwrap();
         let mut session = server.connect(Account::Baton).await.unwrap();
-        let (deadline, unfence) = (reign::set_deadline(100), reign::unfence(Series::Mysql97.version()));
-        for text in [reign::MARK_NOW, deadline.as_str(), "DO SLEEP(0.2)", unfence.as_str()] {
+        let (deadline, unfence) = (promotion::set_deadline(100), promotion::unfence(Series::Mysql97.version()));
+        for text in [promotion::MARK_NOW, deadline.as_str(), "DO SLEEP(0.2)", unfence.as_str()] {
             session.query_drop(text).await.unwrap();
         }
         server.value("SELECT @@global.read_only").await.unwrap() == "1"

@@ -2,9 +2,9 @@
 //! account.
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         observation::ProbeResult,
-        step::{Action, ActionError},
         version::Flavor,
     },
     engine::ports::Servers,

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::Epoch,
         observation::{Observation, Receiver},
-        step::{Action, ActionError},
         version::Flavor,
     },
     on_series,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton::{
-    core::{
+    core::model::{
         id::ServerAddr,
         observation::{FailureKind, ProbeResult},
     },

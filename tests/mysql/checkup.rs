@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use baton::{
-    core::observation::{Holder, HolderKind},
+    core::model::observation::{Holder, HolderKind},
     mysql::{
         checkup,
-        look::{self, ProbeCache, ProbeOptions},
         options::Options as Reach,
+        probe::{self, ProbeCache, ProbeOptions},
         session::{ConnectionHints, Session},
     },
     on_series,
@@ -79,7 +79,7 @@ async fn holders(server: &Server, name: &str) -> Vec<Holder> {
     let now = clock();
     let glance = ProbeOptions { holders: true, budget_ms: 5000, ..ProbeOptions::default() };
     let mut session = session(server, name).await;
-    let seen = look::take(&mut session, &mut ProbeCache::default(), glance, move || now()).await.unwrap();
+    let seen = probe::take(&mut session, &mut ProbeCache::default(), glance, move || now()).await.unwrap();
     seen.holders.unwrap()
 }
 

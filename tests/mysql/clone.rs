@@ -8,14 +8,9 @@ use std::{
 
 use baton::{
     core::{
-        gtid::GtidSet,
-        id::ServerAddr,
-        observation::Receiver,
-        policy::Policy,
-        rebuild::{CloneProbe, CloneProgress, DecisionInputs, Plan, Refusal, clone_progress, plan},
-        status::{Acknowledged, Quarantined},
-        step::Action,
-        time::Mono,
+        maintain::rebuild::{CloneProbe, CloneProgress, DecisionInputs, Plan, Refusal, clone_progress, plan},
+        model::{action::Action, gtid::GtidSet, id::ServerAddr, observation::Receiver, policy::Policy, time::Mono},
+        report::status::{Acknowledged, Quarantined},
     },
     mysql::clone::{CloneError, Cloner},
     testing::{

@@ -8,20 +8,22 @@ use std::{
 
 use baton::{
     core::{
-        id::{ClusterKey, Epoch, ServerAddr},
-        membership::Membership,
-        observation::Observation,
-        policy::Policy,
-        recovery::{JobReservation, Recovery},
-        status::ClusterView,
-        step::Action,
-        time::Mono,
+        failover::recovery::{JobReservation, Recovery},
+        model::{
+            action::Action,
+            id::{ClusterKey, Epoch, ServerAddr},
+            membership::Membership,
+            observation::Observation,
+            policy::Policy,
+            time::Mono,
+        },
+        report::status::ClusterView,
     },
     engine::{
         cluster::{Cluster, Inputs, Outputs},
         facts::{Desired, History},
         ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
-        watching::ClusterProbeSchedule,
+        probe_schedule::ClusterProbeSchedule,
     },
     mysql::{
         execute::MysqlServers,
@@ -167,7 +169,7 @@ async fn watches(
     mut watching: watch::Receiver<ClusterProbeSchedule>,
     options: watch::Receiver<Arc<Options>>,
     servers: Arc<MysqlServers>,
-    looks: mpsc::Sender<(ServerAddr, baton::core::observation::ProbeResult)>,
+    looks: mpsc::Sender<(ServerAddr, baton::core::model::observation::ProbeResult)>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
 ) {
     let mut running = std::collections::BTreeMap::<ServerAddr, watch::Sender<ProbeSchedule>>::new();

@@ -2,7 +2,7 @@
 //! the effect is detected when the deadline guard is disabled.
 
 use baton::{
-    core::observation::FailureKind,
+    core::model::observation::FailureKind,
     on_series,
     testing::{
         series::Series,

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use baton::{
     core::{
-        discovery,
-        id::ServerAddr,
-        observation::FailureKind,
-        snapshot::{ServerState, Snapshot},
-        step::{Action, ActionError},
+        diagnose::discovery,
+        model::{
+            action::{Action, ActionError},
+            id::ServerAddr,
+            observation::FailureKind,
+            snapshot::{ServerState, Snapshot},
+        },
     },
     mysql::options::{Networks, Options as Reach},
     on_series,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use baton::{
-    core::id::Epoch,
+    core::model::id::Epoch,
     mysql::epochs,
     testing::{
         series::Series,

@@ -4,12 +4,12 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use baton::{
-    app::export::{ExportRequest, Manifest, save},
-    core::{gtid::GtidSet, id::ServerAddr, observation::Observation, snapshot::extra, time::Mono},
+    core::model::{gtid::GtidSet, id::ServerAddr, observation::Observation, snapshot::extra, time::Mono},
+    jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
-        look::{ProbeCache, ProbeOptions, take},
         options::{Tls, TlsMode},
+        probe::{ProbeCache, ProbeOptions, take},
         session::{ConnectionHints, Session},
     },
     testing::{

@@ -5,16 +5,13 @@ use std::{collections::BTreeMap, path::Path, process::Stdio, time::Duration};
 
 use baton::{
     api::MysqlClusterSpec,
-    app::export::Manifest,
+    controllers::quarantine::export_job::{Export, export_settings},
     core::{
-        gtid::GtidSet,
-        id::ClusterKey,
-        status::{Acknowledged, Quarantined},
+        model::{gtid::GtidSet, id::ClusterKey},
+        report::status::{Acknowledged, Quarantined},
     },
-    k8s::{
-        exports::{Export, export_settings},
-        jobs::Work,
-    },
+    jobs::export::Manifest,
+    k8s::jobs::Work,
     testing::{
         folder::Folder,
         process::run,

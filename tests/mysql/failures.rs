@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::ServerAddr,
         observation::{FailureKind, ProbeResult},
-        step::{Action, ActionError},
     },
     mysql::{
         options::Options as Reach,

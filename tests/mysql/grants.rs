@@ -2,16 +2,16 @@
 //! missing privilege for it.
 
 use baton::{
-    core::{
+    core::model::{
+        action::Action,
         gtid::GtidSet,
         id::{Epoch, ServerAddr},
         observation::{Channel, Receiver},
-        step::Action,
         version::Flavor,
     },
     mysql::{
         options::Options as Reach,
-        rights,
+        privileges,
         session::{ConnectionHints, Session},
     },
     on_series,
@@ -59,8 +59,8 @@ async fn the_documented_account_fails_over(series: Series) {
     let reach = Reach { operator: account("least"), ..options() };
     let [old, new, other]: [ServerAddr; 3] = topology.addresses().try_into().unwrap();
     let mut session = Session::connect(&old, &reach, &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
-    let held = rights::held(&mut session, 5000).await.unwrap();
-    assert_eq!(rights::missing(session.version, &held), Vec::<&str>::new(), "{series:?}: {held:?}");
+    let held = privileges::held(&mut session, 5000).await.unwrap();
+    assert_eq!(privileges::missing(session.version, &held), Vec::<&str>::new(), "{series:?}: {held:?}");
     let acts = Acts::new(reach);
     let heartbeats = Action::EnforceReplicationSettings { heartbeat_ms: 500, net_timeout_s: 2 };
     acts.act(&other, heartbeats).await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton::{
-    core::observation::FailureKind,
+    core::model::observation::FailureKind,
     mysql::session::{ConnectionHints, Session},
     testing::topology::{Topology, eventually},
 };

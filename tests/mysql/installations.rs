@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use baton::{
-    core::{id::ServerAddr, step::Action},
+    core::model::{action::Action, id::ServerAddr},
     mysql::{
         options::{Options as Reach, Tls, TlsMode},
         session::{ConnectionHints, Session},
@@ -54,7 +54,7 @@ async fn the_documented_grants_inject_a_tagged_gtid() {
     for statement in statements(Series::Mysql84).into_iter().chain(block("-- tagged-gtids")) {
         server.query(&statement).await.unwrap();
     }
-    let set: baton::core::gtid::GtidSet = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:import:1".parse().unwrap();
+    let set: baton::core::model::gtid::GtidSet = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:import:1".parse().unwrap();
     let acts = Acts::new(Reach { operator: account("least"), ..options() });
     let seen = acts.act(server.addr(), Action::InjectEmpty { set: set.clone() }).await;
     assert!(seen.executed.contains(&set));

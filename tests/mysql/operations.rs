@@ -1,9 +1,9 @@
 //! Tests of manual operations on one server: flushing binary logs, delaying replication and resetting GTIDs.
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         gtid::GtidSet,
-        step::{Action, ActionError},
     },
     on_series,
     testing::{

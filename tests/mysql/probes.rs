@@ -4,10 +4,10 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::ServerAddr,
         observation::{Channel, FailureKind, Observation, ProbeResult},
-        step::{Action, ActionError},
     },
     engine::ports::Servers,
     mysql::{
@@ -177,7 +177,7 @@ async fn probe_omits_parts_that_the_account_cannot_read(series: Series) {
     assert_eq!(seen.channels.len(), 1, "{series:?}");
     assert!(!seen.executed.is_empty(), "{series:?}");
     let refused = acts.try_act(topology.servers[1].addr(), Action::SetReadOnly).await.unwrap_err().to_string();
-    assert!(refused.contains("SET GLOBAL super_read_only = ON: 1227"), "{series:?}: {refused}");
+    assert!(refused.contains("making the server read-only failed: error 1227"), "{series:?}: {refused}");
 }
 
 on_series! {

@@ -9,13 +9,13 @@ use std::{
 };
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::Epoch,
         observation::FailureKind,
-        step::{Action, ActionError},
     },
     mysql::{
-        dialect::reign::epoch_sessions,
+        dialect::promotion::epoch_sessions,
         session::{ConnectionHints, Session},
     },
     on_series,

@@ -5,7 +5,11 @@
 use std::time::{Duration, Instant};
 
 use baton::{
-    core::{id::ServerAddr, policy::Policy, recovery::Phase, status::ClusterView},
+    core::{
+        failover::recovery::Phase,
+        model::{id::ServerAddr, policy::Policy},
+        report::status::ClusterView,
+    },
     on_series,
     testing::{
         series::Series,

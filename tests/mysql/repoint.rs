@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::ServerAddr,
         observation::{Observation, Receiver},
-        step::{Action, ActionError},
     },
     mysql::options::{Account, Options as Reach},
     on_series,

@@ -8,14 +8,16 @@ use std::{
 
 use baton::{
     core::{
-        id::ServerAddr,
-        membership::Membership,
-        observation::SemiSyncSource,
-        policy::{Policy, SemiSync},
-        semi_sync::{Plan, durable, plan},
-        snapshot::Snapshot,
-        step::{Action, ActionError},
-        time::Mono,
+        maintain::semi_sync::{Plan, durable, plan},
+        model::{
+            action::{Action, ActionError},
+            id::ServerAddr,
+            membership::Membership,
+            observation::SemiSyncSource,
+            policy::{Policy, SemiSync},
+            snapshot::Snapshot,
+            time::Mono,
+        },
     },
     on_series,
     testing::{

@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Instant};
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::ServerAddr,
         observation::Observation,
-        step::{Action, ActionError},
         time::Mono,
     },
     engine::ports::Servers,

@@ -9,10 +9,10 @@ use std::{
 };
 
 use baton::{
-    core::{
+    core::model::{
+        action::Action,
         id::ServerAddr,
         observation::{Commits, ProbeResult},
-        step::Action,
     },
     engine::ports::Servers,
     mysql::{canary::Canary, execute::MysqlServers},

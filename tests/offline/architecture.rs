@@ -7,17 +7,37 @@ use regex::Regex;
 /// The modules of the root package, each with the other modules that it may use. All may use `core`.
 const MODULES: &[(&str, &[&str])] = &[
     ("telemetry", &["engine"]),
-    ("k8s", &["api", "engine", "telemetry"]),
-    ("hooks", &["engine"]),
-    ("routing", &["hooks"]),
-    ("words", &["api", "k8s"]),
-    ("plugin", &["words", "api", "k8s"]),
+    ("http_client", &[]),
+    ("k8s", &["api", "engine", "telemetry", "compat"]),
+    ("controllers", &["api", "k8s", "mysql", "http_client", "telemetry", "engine"]),
+    ("jobs", &["controllers", "k8s", "mysql", "http_client", "telemetry", "engine"]),
+    ("render", &["api", "controllers"]),
+    ("plugin", &["render", "controllers", "api", "k8s"]),
     ("import", &["api"]),
-    ("http", &["words", "api", "engine"]),
-    ("app", &["api", "k8s", "mysql", "http", "hooks", "routing", "telemetry", "engine"]),
-    ("cli", &["app", "plugin", "api", "import", "k8s", "mysql", "http", "hooks", "routing", "telemetry", "engine"]),
+    ("http", &["render", "api", "engine"]),
+    ("operator", &["controllers", "http", "k8s", "telemetry", "engine"]),
+    (
+        "cli",
+        &[
+            "operator",
+            "controllers",
+            "jobs",
+            "plugin",
+            "api",
+            "import",
+            "k8s",
+            "mysql",
+            "http",
+            "http_client",
+            "telemetry",
+            "engine",
+        ],
+    ),
     ("testing", &["api", "engine"]),
 ];
+
+/// The data sources of the HTTP handlers, with the modules that they may use in addition to those of `http`.
+const HTTP_BACKEND: (&str, &[&str]) = ("src/http/backend", &["controllers", "k8s", "mysql"]);
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -63,7 +83,8 @@ fn modules_use_only_the_layers_below_them() {
         let files = [module.to_string(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
         for (path, text) in files.concat().into_iter().filter(|(path, _)| !is_unit_test(path)) {
             for used in used_modules(&tests.replace_all(&text, "")) {
-                assert!([*module, "core"].contains(&&*used) || allowed.contains(&&*used), "{path} uses {used}");
+                let more = if path.starts_with(HTTP_BACKEND.0) { HTTP_BACKEND.1 } else { &[] };
+                assert!([&[*module, "core"], *allowed, more].concat().contains(&&*used), "{path} uses {used}");
             }
         }
     }

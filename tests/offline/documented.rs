@@ -15,7 +15,7 @@ fn read(path: &str) -> String {
 }
 
 /// Returns the first capture group of every match of `pattern` in the files, ignoring their test modules.
-fn said(pattern: &str, files: &[&str]) -> BTreeSet<String> {
+fn captures(pattern: &str, files: &[&str]) -> BTreeSet<String> {
     let pattern = Regex::new(pattern).unwrap();
     let texts = files.iter().map(|file| read(file).split("#[cfg(test)]").next().unwrap().to_owned());
     texts.flat_map(|text| pattern.captures_iter(&text).map(|found| found[1].to_owned()).collect::<Vec<_>>()).collect()
@@ -28,21 +28,27 @@ fn missing(words: &BTreeSet<String>, page: &str) -> Vec<String> {
 
 #[test]
 fn every_metric_is_explained() {
-    let names = said(r#""(baton_[a-z_]+)""#, &["src/telemetry/metrics.rs"]);
+    let names = captures(r#""(baton_[a-z_]+)""#, &["src/telemetry/metrics.rs"]);
     assert!(names.len() > 10, "{names:?}");
     assert_eq!(missing(&names, "docs/metrics.md"), Vec::<String>::new());
 }
 
 #[test]
 fn every_reason_of_a_condition_is_explained() {
-    let answers = said(r#"(?s)Answer::new\([^"]*"([A-Z]\w+)""#, &["crates/baton-engine/src/view.rs"]);
-    let failures = said(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/observation/failure.rs"]);
-    let readiness = said(r#"Readiness::no\(\s*"([A-Z]\w+)""#, &["crates/baton-core/src/readiness.rs"]);
-    let categories = said(
+    let answers = captures(r#"(?s)ConditionValue::new\([^"]*"([A-Z]\w+)""#, &["crates/baton-engine/src/view.rs"]);
+    let failures = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/model/observation/failure.rs"]);
+    let readiness = captures(r#"Readiness::no\(\s*"([A-Z]\w+)""#, &["crates/baton-core/src/report/readiness.rs"]);
+    let categories = captures(
         r#"=> "([A-Z]\w+)""#,
-        &["src/k8s/controller/validate.rs", "src/k8s/controller/claims.rs", "src/k8s/secrets.rs", "src/k8s/routing.rs"],
+        &[
+            "src/controllers/cluster/validate.rs",
+            "src/controllers/cluster/claims.rs",
+            "src/k8s/secrets.rs",
+            "src/controllers/routing/services.rs",
+        ],
     );
-    for words in [&answers, &failures, &readiness, &categories] {
+    let typed = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/report/reason.rs"]);
+    for words in [&answers, &failures, &readiness, &categories, &typed] {
         assert!(words.len() > 2, "{words:?}");
         assert_eq!(missing(words, "docs/conditions.md"), Vec::<String>::new());
     }
@@ -50,6 +56,6 @@ fn every_reason_of_a_condition_is_explained() {
 
 #[test]
 fn every_hook_variable_is_explained() {
-    let names = baton::core::hook::variables::NAMES.map(str::to_owned).into();
+    let names = baton::core::failover::hook::variables::NAMES.map(str::to_owned).into();
     assert_eq!(missing(&names, "docs/hooks.md"), Vec::<String>::new());
 }

@@ -12,10 +12,10 @@ use std::{fs, path::Path};
 use baton::{
     api::crds,
     core::{
-        analysis::{Act, Code},
+        diagnose::analysis::{Act, Code},
         rules::Rule,
     },
-    http::description,
+    http::openapi,
     telemetry::monitoring::{
         self,
         alerts::{CLUSTERS, OPERATOR},
@@ -25,7 +25,7 @@ use baton::{
 /// Returns the path and content of every generated file.
 fn generated() -> Vec<(String, String)> {
     let crds = crds::generate().unwrap().into_iter().map(|file| (file.path, file.text));
-    let api = ("docs/orchestrator-api.yaml".to_owned(), description::render().unwrap());
+    let api = ("docs/orchestrator-api.yaml".to_owned(), openapi::render().unwrap());
     let made = monitoring::generate().unwrap().into_iter().chain(reference::pages()).chain(olm::files());
     crds.chain(made).chain([api]).collect()
 }

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use baton::{
-    routing::dns::{DnsError, DnsRoute, Key},
+    controllers::routing::clients::dns::{DnsError, DnsRoute, Key},
     testing::{
         folder::Folder,
         name_server::{KEY, NameServer, ZONE},

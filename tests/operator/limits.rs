@@ -7,7 +7,7 @@ use std::{
 };
 
 use axum::{Router, body::Body, http::StatusCode, routing::any};
-use baton::{core::id::ServerAddr, testing::process::run};
+use baton::{core::model::id::ServerAddr, testing::process::run};
 use futures::{StreamExt, stream};
 use kube::core::DynamicObject;
 use serde_json::{Value, json};

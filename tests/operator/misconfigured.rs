@@ -3,7 +3,7 @@
 
 use std::{io::Write, net::TcpListener, thread, time::Duration};
 
-use baton::core::id::ServerAddr;
+use baton::core::model::id::ServerAddr;
 use serde_json::{Value, json};
 
 use super::fixture::{API_SERVER, Fixture, condition, servers};

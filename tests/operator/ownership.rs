@@ -1,7 +1,7 @@
 //! Two `MysqlCluster` objects that reach the same servers: only one of them acts. Unrelated clusters do not conflict.
 
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{process::Signal, series::Series, servers::Server},
 };
 use serde_json::{Value, json};

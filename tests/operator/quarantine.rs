@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use baton::{
-    app::export::Manifest,
+    jobs::export::Manifest,
     testing::{
         folder::Folder,
         kubelet::Kubelet,

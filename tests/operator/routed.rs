@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{
         consul::{self, Consul},
         name_server::{KEY, NameServer},

@@ -10,7 +10,7 @@ use std::{
 };
 
 use baton::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::{
         process::Signal,
         proxy::{Proxy, SERVER},

@@ -4,13 +4,13 @@ use std::{net::IpAddr, sync::Arc};
 
 use baton::{
     api::mysql_registration::AuditEntry,
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
     http::{
         orchestrator::{
-            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations,
-            acts::ActionRequest, cluster::Cluster, meta::Node,
+            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations, cluster::Cluster,
+            health::Node, operations::ActionRequest,
         },
-        page::Source,
+        ui::Source,
     },
 };
 use futures::{FutureExt, future::BoxFuture};

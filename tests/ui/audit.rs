@@ -4,7 +4,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use axum::Router;
-use baton::{core::id::ClusterKey, http::orchestrator};
+use baton::{core::model::id::ClusterKey, http::orchestrator};
 use serde_json::json;
 
 use super::{World, failover, key, pages, post, read, visible_text, world::FakeCluster};

@@ -27,7 +27,7 @@ use baton::{
         MysqlRegistrationSpec,
         mysql_registration::{AuditEntry, MaintenanceWindow},
     },
-    http::page::router,
+    http::ui::router,
 };
 use flate2::read::GzDecoder;
 use futures::{StreamExt, stream};

@@ -8,7 +8,7 @@ use baton::http::{
         server::Server,
         tokens::{Holder, Reviews},
     },
-    orchestrator, page,
+    orchestrator, ui,
 };
 use futures::{FutureExt, future::BoxFuture};
 use secrecy::{ExposeSecret, SecretString};
@@ -33,7 +33,7 @@ pub async fn serve(world: Arc<World>, address: &str, method: Method, stop: Cance
     let server = Server::bind(address.parse().unwrap(), None).await.unwrap();
     let address = server.address().unwrap();
     let access = Access::new(method, WriteAccess::default(), Arc::new(Tokens)).unwrap();
-    let pages = page::router(world.clone(), stop.clone()).fallback_service(orchestrator::router(world));
+    let pages = ui::router(world.clone(), stop.clone()).fallback_service(orchestrator::router(world));
     tokio::spawn(server.run(access, "baton", pages, stop));
     address
 }

@@ -15,22 +15,24 @@ use baton::{
         MysqlSwitchover, MysqlSwitchoverSpec,
         mysql_registration::{AuditEntry, Tag},
     },
+    controllers::cluster::status::{StatusInput, render},
     core::{
-        id::{ClusterKey, Epoch},
-        observation::{FailureKind, SemiSyncSource, ThreadError},
-        policy::Policy,
-        switchover,
+        failover::switchover,
+        model::{
+            id::{ClusterKey, Epoch},
+            observation::{FailureKind, SemiSyncSource, ThreadError},
+            policy::Policy,
+        },
     },
     engine::{
+        cluster_state::ClusterState,
         decide::decide,
         facts::{Desired, Facts, History},
-        picture::ClusterState,
     },
     http::{
-        orchestrator::{ActionResult, acts::ActionRequest, meta::Node},
-        page::{Change, Cluster, Source},
+        orchestrator::{ActionResult, health::Node, operations::ActionRequest},
+        ui::{Change, Cluster, Source},
     },
-    k8s::controller::status::{StatusInput, render},
     testing::snapshot::{self, addr, policy},
 };
 use futures::{FutureExt, future::BoxFuture};
@@ -124,7 +126,11 @@ impl FakeCluster {
             view: picture.view.clone(),
             instructions: BTreeMap::new(),
             exports: BTreeMap::new(),
-            last_failover: baton::k8s::records::history::summary(&self.records, &self.policy.cluster_name, false),
+            last_failover: baton::controllers::failover::records::history::summary(
+                &self.records,
+                &self.policy.cluster_name,
+                false,
+            ),
             last_switchover: None,
             problem: None,
             routing: None,

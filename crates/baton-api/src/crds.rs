@@ -1,7 +1,7 @@
 //! Generates the CustomResourceDefinitions as YAML, for `kubectl apply` (`crds/`) and for the Helm chart.
 //!
 //! The derived schemas are normalized so that the API server accepts them without warnings, and the rules of
-//! [`super::unserved`] are added. A test checks that the files in the repository match this output.
+//! [`super::unsupported`] are added. A test checks that the files in the repository match this output.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResourceExt, ResourceExt};
@@ -9,7 +9,8 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover, unserved::UNSUPPORTED,
+    MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover,
+    unsupported::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.

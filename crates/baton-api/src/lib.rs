@@ -17,7 +17,11 @@ pub mod mysql_fleet;
 pub mod mysql_operation;
 pub mod mysql_registration;
 pub mod mysql_switchover;
-pub mod unserved;
+pub mod unsupported;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::unsupported as unserved;
 
 pub use mysql_cluster::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};
 pub use mysql_failover::{MysqlFailover, MysqlFailoverSpec, MysqlFailoverStatus};

@@ -3,7 +3,7 @@
 //! Each cluster has at most one, with the same name as its `MysqlCluster`. It is a separate object so that users and
 //! scripts can change these settings without changing the `MysqlCluster` or its Git source.
 
-mod deeds;
+mod audit;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -1,14 +1,26 @@
 //! Names of earlier releases that the library keeps for existing programs. They are hidden from its documentation.
 
 use crate::{
-    durability::Durability,
-    gtid::GtidSet,
-    id::ServerAddr,
-    policy::Policy,
-    recovery::{Cause, leave::When, machine::Machine},
-    snapshot::{ServerState, Snapshot, forgot::LostTransactions},
-    time::Mono,
-    version::Version,
+    failover::recovery::{Cause, leave::When, machine::Machine},
+    model::{
+        durability::Durability,
+        gtid::GtidSet,
+        id::ServerAddr,
+        policy::Policy,
+        snapshot::{ServerState, Snapshot, lost_transactions::LostTransactions},
+        time::Mono,
+        version::Version,
+    },
+};
+
+pub use crate::{
+    diagnose::{analysis, discovery, quarantine, readers},
+    failover::{candidate, cooldown as throttle, executor_lease as claim, hook, recovery, reopen, request, switchover},
+    maintain::{housekeeping, operation, rebuild, relocation, repair, semi_sync},
+    model::{
+        action as step, durability, gtid, id, membership, observation, pods, policy, snapshot, time, topology, version,
+    },
+    report::{consul_keys as keys, live, prediction as prognosis, readiness, server_death as death, status},
 };
 
 #[doc(hidden)]

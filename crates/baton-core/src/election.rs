@@ -25,8 +25,8 @@ pub use record::{Claim, Record, Version};
 pub use timing::{LEASE_MS_MAX, Timing, TimingError};
 
 use super::{
+    model::time::Mono,
     rules::{Rule, holds},
-    time::Mono,
 };
 
 /// An event for the election state machine.

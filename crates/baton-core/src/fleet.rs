@@ -12,7 +12,10 @@ pub use self::{
     reader::{Reader, TooManyRows},
     row::{COLUMNS, column},
 };
-use super::{id::ServerAddr, time::Mono, wording::counted};
+use super::{
+    model::{id::ServerAddr, time::Mono},
+    wording::counted,
+};
 
 /// One inventory row, which describes one server of a cluster. Maps column names to values.
 pub type Row = BTreeMap<String, String>;

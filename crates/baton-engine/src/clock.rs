@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::ports::Clock;
-use baton_core::time::Mono;
+use baton_core::model::time::Mono;
 
 /// Monotonic clock that keeps counting while the machine is suspended, unlike `std::time::Instant`. A process must not
 /// treat the time before a suspend as the present. No clock can detect a halt of the whole hypervisor.

@@ -35,25 +35,25 @@ use self::{
     semi_sync::SemiSyncState,
 };
 use super::{
-    calm::{GAP_MS, PassScheduler, all_servers_down, shows_change},
+    cluster_state::ClusterState,
     decide::{self, Decision, Next},
     facts::{Desired, Facts, History, recorded_primary},
-    outlook::RepairPlan,
-    picture::ClusterState,
     ports::{ActionError, ClusterPorts, JournalError},
+    repair_plan::RepairPlan,
     requests::Requests,
+    scheduler::{GAP_MS, PassScheduler, all_servers_down, shows_change},
 };
 use baton_core::{
-    id::{ClusterKey, Epoch, ServerAddr},
-    membership::{Membership, MembershipState},
-    observation::{Observation, ProbeResult},
-    recovery::Recovery,
-    request::Request,
+    failover::{recovery::Recovery, request::Request, switchover::Checked},
+    model::{
+        action::Action,
+        id::{ClusterKey, Epoch, ServerAddr},
+        membership::{Membership, MembershipState},
+        observation::{Observation, ProbeResult},
+        snapshot::Snapshot,
+        time::Mono,
+    },
     rules::{Rule, holds},
-    snapshot::Snapshot,
-    step::Action,
-    switchover::Checked,
-    time::Mono,
 };
 
 /// Maximum number of queued probe results that are applied before a reconcile pass.

@@ -2,10 +2,15 @@
 
 use crate::{
     ports::ClusterPorts,
-    recover::Runner,
-    turns::{RecoveryLimiter, RecoveryPermit},
+    recovery_limiter::{RecoveryLimiter, RecoveryPermit},
+    runner::Runner,
 };
-use baton_core::{id::ClusterKey, time::Mono};
+use baton_core::model::{id::ClusterKey, time::Mono};
+
+pub use crate::{
+    cluster_state as picture, job_executor as carry, probe_schedule as watching, recovery_limiter as turns,
+    repair_plan as outlook, runner as recover, what_if as foresee,
+};
 
 #[doc(hidden)]
 impl<W: ClusterPorts> Runner<W> {

@@ -2,32 +2,42 @@
 //! analysis, failover readiness, cooldown and housekeeping. Like `baton_core`, it performs no I/O.
 
 use super::{
-    calm::is_steady_state,
     facts::{Facts, History},
-    outlook::{RepairPlan, plan_repairs},
+    repair_plan::{RepairPlan, plan_repairs},
+    scheduler::is_steady_state,
     view::{explain, view},
 };
 use baton_core::{
-    analysis::{self, Analysis, Code},
-    discovery,
-    housekeeping::{self, PlannedAction},
-    id::ServerAddr,
-    membership::Membership,
-    observation::{FailureKind, Observation},
-    policy::Policy,
-    readiness::{self, Readiness},
-    recovery::{Cause, Evidence, Recovery},
-    reopen::{self, Reopening},
-    request::{self, Answer},
+    diagnose::{
+        analysis::{self, Analysis, Code},
+        discovery,
+    },
+    failover::{
+        cooldown::{self, Symptom},
+        recovery::{Cause, Evidence, Recovery},
+        reopen::{self, Reopening},
+        request::{self, Answer},
+        switchover::Checked,
+    },
+    maintain::{
+        housekeeping::{self, PlannedAction},
+        semi_sync,
+    },
+    model::{
+        id::ServerAddr,
+        membership::Membership,
+        observation::{FailureKind, Observation},
+        policy::Policy,
+        snapshot::{Reach, Snapshot},
+        time::Mono,
+        topology::Topology,
+        version::Flavor,
+    },
+    report::{
+        readiness::{self, Readiness},
+        status::ClusterView,
+    },
     rules::{Rule, holds},
-    semi_sync,
-    snapshot::{Reach, Snapshot},
-    status::ClusterView,
-    switchover::Checked,
-    throttle::{self, Symptom},
-    time::Mono,
-    topology::Topology,
-    version::Flavor,
 };
 
 /// The leader's next action.
@@ -75,9 +85,9 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     analyses.retain(|analysis| Some(&analysis.server) != promoted);
     let failing = analyses.iter().find(|analysis| analysis.calls_for_failover());
     let failing =
-        failing.map(|analysis| throttle::Failing { server: &analysis.server, sign: sign(snapshot, analysis) });
+        failing.map(|analysis| cooldown::Failing { server: &analysis.server, sign: sign(snapshot, analysis) });
     let history = &facts.history;
-    let blocked = throttle::blocked(&history.past, history.last.as_ref(), policy.failover.block_ms, failing);
+    let blocked = cooldown::blocked(&history.past, history.last.as_ref(), policy.failover.block_ms, failing);
     let primary = snapshot.primary.as_ref();
     let readiness = readiness::assess(snapshot, primary, policy, blocked.as_deref());
     let reopening = reopen::find(snapshot, policy, &analyses, &facts.history.past, facts.opening);
@@ -227,16 +237,17 @@ mod tests {
     use super::*;
     use crate::facts::Desired;
     use baton_core::{
-        candidate,
-        hook::{Event, HookSpec},
-        id::Epoch,
-        policy::Policy,
-        recovery::Phase,
+        failover::{
+            candidate,
+            cooldown::Past,
+            hook::{Event, HookSpec},
+            recovery::Phase,
+        },
+        model::{id::Epoch, policy::Policy},
         testing::{
             record::recovery,
             snapshot::{Cluster, addr, policy, transactions},
         },
-        throttle::Past,
     };
 
     /// Returns the problems reported for the old primary `r1` after `p` was promoted.

@@ -6,16 +6,19 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use baton_core::{
-    id::{Epoch, ServerAddr},
-    membership::Membership,
-    operation::Operation,
-    policy::Policy,
-    recovery::{JobReservation, Recovery},
-    relocation::hold::Earlier,
-    request::Request,
-    snapshot::workload::Recorded,
-    throttle::Past,
-    time::Mono,
+    failover::{
+        cooldown::Past,
+        recovery::{JobReservation, Recovery},
+        request::Request,
+    },
+    maintain::{operation::Operation, relocation::cooldown::Earlier},
+    model::{
+        id::{Epoch, ServerAddr},
+        membership::Membership,
+        policy::Policy,
+        snapshot::workload::Recorded,
+        time::Mono,
+    },
 };
 
 /// The spec and persisted status of a `MysqlCluster`, as last read.
@@ -160,7 +163,7 @@ pub struct Facts<'a> {
 mod tests {
     use super::*;
     use baton_core::{
-        recovery::Phase,
+        failover::recovery::Phase,
         testing::{record::recovery, snapshot::addr},
     };
 

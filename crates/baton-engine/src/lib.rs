@@ -1,24 +1,27 @@
 //! Baton's engine. One task per cluster merges probe results into a snapshot and evaluates it. On the leader, the task
 //! also executes the resulting actions. All access to MySQL, Kubernetes and time goes through the traits in `ports`.
 
-mod calm;
-pub mod carry;
 pub mod clock;
 pub mod cluster;
+pub mod cluster_state;
 mod compat;
 pub mod decide;
+mod dry_run;
 pub mod facts;
-pub mod foresee;
-pub mod outlook;
-pub mod picture;
+pub mod job_executor;
 pub mod ports;
+pub mod probe_schedule;
 pub mod rebuild;
 pub mod recording;
-pub mod recover;
-mod rehearsal;
+pub mod recovery_limiter;
+pub mod repair_plan;
 mod requests;
+pub mod runner;
+mod scheduler;
 #[cfg(test)]
 mod tests;
-pub mod turns;
 mod view;
-pub mod watching;
+pub mod what_if;
+
+#[doc(hidden)]
+pub use compat::*;

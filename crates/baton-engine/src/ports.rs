@@ -4,20 +4,24 @@
 use std::future::Future;
 
 use baton_core::{
-    id::{ClusterKey, ServerAddr},
-    membership::Membership,
-    observation::Observation,
-    operation::Report,
-    recovery::{JobReservation, Recovery},
-    request::Request,
-    snapshot::scope::Scope,
-    step::Action,
-    switchover::Checked,
-    time::Mono,
+    failover::{
+        recovery::{JobReservation, Recovery},
+        request::Request,
+        switchover::Checked,
+    },
+    maintain::operation::Report,
+    model::{
+        action::Action,
+        id::{ClusterKey, ServerAddr},
+        membership::Membership,
+        observation::Observation,
+        snapshot::scope::Scope,
+        time::Mono,
+    },
 };
 
-use super::{facts::History, turns::RecoveryPermit};
-pub use baton_core::step::ActionError;
+use super::{facts::History, recovery_limiter::RecoveryPermit};
+pub use baton_core::model::action::ActionError;
 
 /// Executes actions on MySQL servers. Each server has a dedicated session for actions, separate from the one for
 /// probes.

@@ -22,10 +22,12 @@ pub use self::port::{CloneError, Preconditions, RebuildPort, Spec};
 use self::{start::Backoff, track::Tracking};
 use crate::facts::History;
 use baton_core::{
-    id::{ClusterKey, ServerAddr},
-    rebuild::{Rebuild, Refusal, State},
-    status::ClusterView,
-    time::Mono,
+    maintain::rebuild::{Rebuild, Refusal, State},
+    model::{
+        id::{ClusterKey, ServerAddr},
+        time::Mono,
+    },
+    report::status::ClusterView,
 };
 
 /// Pause between two passes, in milliseconds.

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    cluster_state::ClusterState,
     decide::{Decision, Next},
     facts::History,
-    foresee::decide_without_requests,
-    picture::ClusterState,
+    what_if::decide_without_requests,
 };
-use baton_core::{
+use baton_core::model::{
     id::{Epoch, ServerAddr},
     policy::Policy,
     snapshot::Snapshot,
@@ -154,7 +154,7 @@ pub use self::RecordingError as Unplayable;
 mod tests {
     use super::*;
     use baton_core::{
-        observation::FailureKind,
+        model::observation::FailureKind,
         testing::snapshot::{Cluster, addr, policy},
     };
 

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use baton_core::{
-    id::ServerAddr,
-    recovery::{Phase, Recovery},
-    request::Request,
-    switchover::Checked,
-    time::Mono,
+    failover::{
+        recovery::{Phase, Recovery},
+        request::Request,
+        switchover::Checked,
+    },
+    model::{id::ServerAddr, time::Mono},
 };
 
 /// Backoff after an answer to a request could not be written, in milliseconds.
@@ -165,7 +166,7 @@ impl Requests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use baton_core::switchover::SwitchoverOptions;
+    use baton_core::failover::switchover::SwitchoverOptions;
 
     fn request(record: &str, uid: &str) -> Request {
         Request {

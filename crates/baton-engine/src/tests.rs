@@ -12,22 +12,26 @@ use tokio::{
 
 use super::{
     cluster::{Cluster, Inputs, Outputs},
+    cluster_state::{ClusterState, StateRequest},
     facts::{Desired, History},
-    picture::{ClusterState, StateRequest},
     ports::{ActionError, Clock, ClusterPorts, Journal, JournalError, Leadership, NoJobs, Servers},
-    watching::ClusterProbeSchedule,
+    probe_schedule::ClusterProbeSchedule,
 };
 use baton_core::{
-    hook,
-    id::{ClusterKey, Epoch, ServerAddr},
-    membership::Membership,
-    observation::{Downstream, Failure, FailureKind, Observation, ProbeResult},
-    policy::{Policy, ServerFacts},
-    recovery::{JobReservation, Recovery},
-    status::ClusterView,
-    step::Action,
+    failover::{
+        hook,
+        recovery::{JobReservation, Recovery},
+    },
+    model::{
+        action::Action,
+        id::{ClusterKey, Epoch, ServerAddr},
+        membership::Membership,
+        observation::{Downstream, Failure, FailureKind, Observation, ProbeResult},
+        policy::{Policy, ServerFacts},
+        time::Mono,
+    },
+    report::status::ClusterView,
     testing::snapshot::{self, addr, policy},
-    time::Mono,
 };
 
 /// Fake ports of a standby operator, which never leads and never acts.

@@ -8,22 +8,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
 use baton_core::{
-    analysis::{Analysis, Code},
-    candidate, discovery,
-    durability::Durability,
-    id::{self, ServerAddr},
-    observation::{Channel, Failure, Observation, Receiver},
-    policy::{Policy, PromotionRule},
-    quarantine,
-    readiness::Readiness,
-    reason::Reason,
-    recovery::Recovery,
+    diagnose::{
+        analysis::{Analysis, Code},
+        discovery, quarantine,
+    },
+    failover::{candidate, recovery::Recovery},
+    maintain::semi_sync,
+    model::{
+        durability::Durability,
+        id::{self, ServerAddr},
+        observation::{Channel, Failure, Observation, Receiver},
+        policy::{Policy, PromotionRule},
+        snapshot::{Reach, ServerState, Snapshot},
+        topology::Topology,
+    },
+    report::{
+        readiness::Readiness,
+        reason::Reason,
+        status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
+        warnings::warnings,
+    },
     rules::{Rule, holds},
-    semi_sync,
-    snapshot::{Reach, ServerState, Snapshot},
-    status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
-    topology::Topology,
-    warnings::warnings,
 };
 
 /// Maximum number of problems reported for one server.

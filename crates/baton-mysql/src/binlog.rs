@@ -27,7 +27,7 @@ use super::{
     rows::Named,
     session::{ConnectionHints, Session},
 };
-use baton_core::{gtid::GtidSet, id::ServerAddr, observation::FailureKind, version::Flavor};
+use baton_core::model::{gtid::GtidSet, id::ServerAddr, observation::FailureKind, version::Flavor};
 
 /// First bytes of a binary log.
 pub const MAGIC: &[u8; 4] = b"\xfebin";

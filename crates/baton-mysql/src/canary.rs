@@ -15,7 +15,7 @@ use super::{
     rows::Named,
     session::{ConnectionHints, Session},
 };
-use baton_core::{id::ServerAddr, observation::FailureKind};
+use baton_core::model::{id::ServerAddr, observation::FailureKind};
 
 /// Pause between two commits.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -3,11 +3,11 @@
 
 use super::{
     error::SessionError,
-    rights,
+    privileges,
     rows::{Named, is_on},
     session::Session,
 };
-use baton_core::{observation::FailureKind, version::Version};
+use baton_core::model::{observation::FailureKind, version::Version};
 
 /// Result of the periodic check of one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,8 +25,8 @@ pub struct Checkup {
 /// # Errors
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, SessionError> {
-    let held = rights::held(session, budget_ms).await?;
-    let lacks = rights::missing(session.version, &held);
+    let held = privileges::held(session, budget_ms).await?;
+    let lacks = privileges::missing(session.version, &held);
     let unknown = Checkup { lacks: lacks.clone(), ..Checkup::default() };
     if !(session.performance_schema && session.version.has_variables_info()) {
         return Ok(unknown);

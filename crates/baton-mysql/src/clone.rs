@@ -10,21 +10,23 @@ use mysql_async::Row;
 use secrecy::ExposeSecret;
 
 use super::{
-    dialect::{self, clone, reign},
+    clean_shutdown,
+    dialect::{self, clone, promotion},
     error::SessionError,
-    look::{self, ProbeCache, ProbeOptions},
     options::{Options, TlsMode},
-    rights,
+    privileges,
+    probe::{self, ProbeCache, ProbeOptions},
     rows::Named,
     session::{ConnectionHints, Session},
-    stopped,
 };
 use baton_core::{
-    gtid::GtidSet,
-    id::ServerAddr,
-    observation::{FailureKind, Observation},
-    rebuild::{CloneProbe, Copying, Facts, Plan},
-    time::Mono,
+    maintain::rebuild::{CloneProbe, Copying, Facts, Plan},
+    model::{
+        gtid::GtidSet,
+        id::ServerAddr,
+        observation::{FailureKind, Observation},
+        time::Mono,
+    },
 };
 
 /// Timeout of every statement except the clone itself, in milliseconds.
@@ -85,7 +87,7 @@ impl Cloner {
     pub async fn probe(&mut self) -> Result<Box<Observation>, SessionError> {
         let options = ProbeOptions { slow: true, budget_ms: STEP_MS, ..ProbeOptions::default() };
         let now = Arc::clone(&self.now);
-        look::take(&mut self.session, &mut ProbeCache::default(), options, move || now()).await
+        probe::take(&mut self.session, &mut ProbeCache::default(), options, move || now()).await
     }
 
     /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant`
@@ -105,9 +107,9 @@ impl Cloner {
         let alike = self.query_row("the query for page size and character set", clone::MATCHING_SETTINGS).await?;
         let ca = self.query_row("SELECT @@ssl_ca", dialect::SSL_CA).await?;
         let foreign = self.query_row("the query for non-InnoDB tables", clone::NON_INNODB_TABLE).await?;
-        let rights = rights::held(&mut self.session, STEP_MS).await?;
+        let rights = privileges::held(&mut self.session, STEP_MS).await?;
         let stopped = match errant {
-            Some(errant) => stopped::was_clean_shutdown(&mut self.session, errant).await?,
+            Some(errant) => clean_shutdown::was_clean_shutdown(&mut self.session, errant).await?,
             None => false,
         };
         let text = |row: &Option<Row>, name: &'static str| row.as_ref().and_then(|row| Named(row).text(&[name]));
@@ -166,7 +168,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn end(&mut self, session: u64) -> Result<(), SessionError> {
-        self.execute("KILL of the clone", &reign::kill(session)).await
+        self.execute("KILL of the clone", &promotion::kill(session)).await
     }
 
     /// Replaces the server's data with the donor's, within `budget_ms`. The clone must start before `until` and within
@@ -184,9 +186,9 @@ impl Cloner {
         let refused = |error: SessionError| CloneError::Refused(error.to_string());
         // Read the server's clock before computing the remaining time, so that a pause of this process cannot extend
         // the deadline.
-        self.execute("the server clock query", reign::MARK_NOW).await.map_err(refused)?;
+        self.execute("the server clock query", promotion::MARK_NOW).await.map_err(refused)?;
         let valid_ms = until.since_ms((self.now)()).min(VALID_MS);
-        self.execute("SET @baton_deadline", &reign::set_deadline(valid_ms)).await.map_err(refused)?;
+        self.execute("SET @baton_deadline", &promotion::set_deadline(valid_ms)).await.map_err(refused)?;
         let replica = !self.probe().await.map_err(refused)?.channels.is_empty();
         let locked = self.query_row("GET_LOCK('baton.rebuild')", clone::LOCK).await.map_err(refused)?;
         if locked.and_then(|row| Named(&row).number::<u8>(&["locked"])) != Some(1) {
@@ -290,7 +292,7 @@ pub use self::{probe_error_message as words, verifies_certificates as checks};
 #[cfg(test)]
 mod tests {
     use super::*;
-    use baton_core::gtid::GtidSet;
+    use baton_core::model::gtid::GtidSet;
 
     #[test]
     fn an_account_is_quoted() {

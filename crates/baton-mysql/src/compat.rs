@@ -1,12 +1,13 @@
 //! Names of earlier releases that the library keeps for existing programs. They are hidden from its documentation.
 
-use crate::{clone::Cloner, dialect::SemiSyncNaming, error::SessionError, look::ProbeCache, session::Session};
+use crate::{clone::Cloner, dialect::SemiSyncNaming, error::SessionError, probe::ProbeCache, session::Session};
 use baton_core::{
-    gtid::GtidSet,
-    observation::Observation,
-    rebuild::{CloneProbe, Copying},
+    maintain::rebuild::{CloneProbe, Copying},
+    model::{gtid::GtidSet, observation::Observation},
 };
 use tokio::time::Instant;
+
+pub use crate::{privileges as rights, probe as look};
 
 #[doc(hidden)]
 impl SessionError {

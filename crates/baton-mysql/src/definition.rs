@@ -7,7 +7,7 @@ use super::{
     dialect::change::{ChannelOption, ChannelTls},
     rows::Named,
 };
-use baton_core::{
+use baton_core::model::{
     id::ServerAddr,
     observation::{FilterKind, Filters},
 };

@@ -9,13 +9,13 @@ pub mod change;
 pub mod clone;
 pub mod errant;
 pub(crate) mod events;
-pub mod look;
+pub mod probe;
+pub mod promotion;
 pub mod quarantine;
-pub mod reign;
 pub mod semi_sync;
 pub(crate) mod survey;
 
-use baton_core::version::{Flavor, Version};
+use baton_core::model::version::{Flavor, Version};
 
 /// Selects the server version and whether `performance_schema` is enabled. Works on every version.
 pub const VERSION: &str = "SELECT @@version AS version, @@performance_schema AS performance_schema LIMIT 1";
@@ -160,6 +160,10 @@ impl SemiSyncNaming {
 
 #[cfg(test)]
 mod texts;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{probe as look, promotion as reign};
 
 // Names of earlier releases.
 #[doc(hidden)]

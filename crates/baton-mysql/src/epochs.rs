@@ -10,12 +10,12 @@ use tokio::{
 
 use super::{
     canary::{query_number, writable},
-    dialect::reign,
+    dialect::promotion,
     error::SessionError,
     options::Options,
     session::{ConnectionHints, Session},
 };
-use baton_core::id::{Epoch, ServerAddr};
+use baton_core::model::id::{Epoch, ServerAddr};
 
 /// Pause after the first failed attempt. It doubles up to [`RETRY_MAX`].
 const RETRY_FIRST: Duration = Duration::from_secs(1);
@@ -65,8 +65,8 @@ pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newe
 async fn read_newest(addr: &ServerAddr, options: &Options, known: &ConnectionHints) -> Result<Epoch, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     let mut newest = None;
-    if query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1) {
-        newest = query_number(&mut session, reign::EPOCH_NEWEST).await?;
+    if query_number(&mut session, promotion::EPOCH_TABLE).await? == Some(1) {
+        newest = query_number(&mut session, promotion::EPOCH_NEWEST).await?;
     }
     session.close().await;
     Ok(Epoch(newest.unwrap_or_default()))
@@ -81,9 +81,9 @@ async fn create_table(addr: &ServerAddr, options: &Options, known: &ConnectionHi
         return Ok(true);
     }
     // A stalled commit keeps the named lock, so a second attempt cannot pile up behind it.
-    let mut exists = query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1);
-    if !exists && query_number(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
-        for text in reign::create_epoch_table() {
+    let mut exists = query_number(&mut session, promotion::EPOCH_TABLE).await? == Some(1);
+    if !exists && query_number(&mut session, promotion::EPOCH_TABLE_LOCK).await? == Some(1) {
+        for text in promotion::create_epoch_table() {
             let until = Instant::now() + STATEMENT;
             if !writable(&mut session).await? {
                 return Ok(false);

@@ -7,7 +7,7 @@ use mysql_async::{DriverError, Error, IoError};
 use rustls::CertificateError;
 
 use super::dialect;
-use baton_core::{
+use baton_core::model::{
     observation::{Failure, FailureKind},
     time::Mono,
 };

@@ -11,7 +11,7 @@ use super::{
     rows::Named,
     session::Session,
 };
-use baton_core::observation::EventName;
+use baton_core::model::observation::EventName;
 
 /// Budget for listing the events, in milliseconds.
 const LIST_MS: u64 = 1000;

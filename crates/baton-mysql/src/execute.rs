@@ -1,14 +1,14 @@
 //! Executes actions on servers. Each server has a standby session for actions, separate from the session that probes
 //! it.
 
+mod context;
 mod errant;
 mod inventory;
-mod reign;
+mod promotion;
 mod replication;
 mod repoint;
 mod semi_sync;
 mod threads;
-mod work;
 mod workload;
 
 use std::{
@@ -22,20 +22,20 @@ use tokio::{
 };
 
 use self::{
+    context::{ActionContext, Failed},
     inventory::Inventory,
-    work::{ActionContext, Failed},
 };
 use super::{
     error::SessionError,
-    look::{CheckResults, ProbeCache},
     options::Options,
+    probe::{CheckResults, ProbeCache},
     session::{ConnectionHints, Session},
 };
-use baton_core::{
+use baton_core::model::{
+    action::{Action, ActionError},
     id::ServerAddr,
     observation::{FailureKind, Observation},
     snapshot::scope::Scope,
-    step::{Action, ActionError},
     time::Mono,
 };
 use baton_engine::ports::Servers;
@@ -81,9 +81,9 @@ struct MainSession {
 
 impl MainSession {
     /// Returns whether this session can be reused to take a new promotion lock. It must not have taken one before, and
-    /// the server must support tagging an existing session with an epoch ([`reign::claimants`]).
+    /// the server must support tagging an existing session with an epoch ([`promotion::claimants`]).
     ///
-    /// [`reign::claimants`]: super::dialect::reign::claimants
+    /// [`promotion::claimants`]: super::dialect::reign::claimants
     fn can_take_lock(&self) -> bool {
         self.lock.is_none() && self.session.version.has_replication_tables()
     }

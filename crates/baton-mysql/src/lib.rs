@@ -28,6 +28,7 @@ pub mod account;
 pub mod binlog;
 pub mod canary;
 pub mod checkup;
+mod clean_shutdown;
 pub mod clone;
 mod compat;
 mod definition;
@@ -37,13 +38,15 @@ pub mod error;
 mod events;
 pub mod execute;
 pub mod login;
-pub mod look;
 pub mod options;
 mod passwords;
-pub mod rights;
+pub mod privileges;
+pub mod probe;
 mod rows;
 pub mod session;
 pub mod statement;
-mod stopped;
 pub mod survey;
 pub mod watch;
+
+#[doc(hidden)]
+pub use compat::*;

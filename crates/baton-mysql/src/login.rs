@@ -5,10 +5,10 @@ use secrecy::ExposeSecret;
 use super::{
     error::SessionError,
     options::{Account, Options},
-    rights,
+    privileges,
     session::{ConnectionHints, Session},
 };
-use baton_core::{id::ServerAddr, observation::FailureKind, version::Version};
+use baton_core::model::{id::ServerAddr, observation::FailureKind, version::Version};
 
 /// The result of one test login with a replication account.
 #[derive(Debug, Clone)]
@@ -47,8 +47,8 @@ pub(crate) async fn refusal(
         }
         connected => connected?,
     };
-    let held = rights::held(&mut session, budget_ms).await?;
+    let held = privileges::held(&mut session, budget_ms).await?;
     session.close().await;
-    Ok((!rights::holds(&held, "REPLICATION SLAVE"))
+    Ok((!privileges::holds(&held, "REPLICATION SLAVE"))
         .then(|| "the account lacks the REPLICATION SLAVE privilege".to_owned()))
 }

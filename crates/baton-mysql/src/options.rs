@@ -11,7 +11,7 @@ use std::{
 use mysql_async::Opts;
 use secrecy::{ExposeSecret, SecretString};
 
-use baton_core::{id::ServerAddr, network::Network};
+use baton_core::model::{id::ServerAddr, network::Network};
 
 /// MySQL account.
 #[derive(Debug, Clone)]

@@ -8,8 +8,8 @@ use super::{
     options::{Account, Options},
 };
 use baton_core::{
-    observation::{Facts, FailureKind, Observation},
-    redact::{redact, reveals, unlike_user},
+    model::observation::{Facts, FailureKind, Observation},
+    report::redact::{redact, reveals, unlike_user},
 };
 
 /// The error of a user's query whose result is not used.
@@ -92,7 +92,7 @@ pub(super) fn check_query(query: &str) -> Result<(), SessionError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use baton_core::{observation::ThreadError, testing::snapshot::Cluster};
+    use baton_core::{model::observation::ThreadError, testing::snapshot::Cluster};
 
     #[test]
     fn queries_that_can_read_a_stored_password_are_refused() {

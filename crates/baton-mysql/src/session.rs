@@ -21,10 +21,12 @@ use super::{
     rows,
 };
 use baton_core::{
-    id::ServerAddr,
-    observation::FailureKind,
+    model::{
+        id::ServerAddr,
+        observation::FailureKind,
+        version::{Flavor, Version},
+    },
     rules::{Rule, holds},
-    version::{Flavor, Version},
 };
 
 /// Maximum packet size, in bytes.

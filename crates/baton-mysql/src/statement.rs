@@ -11,7 +11,7 @@ use super::{
     error::SessionError,
     options::{Account, Pem},
 };
-use baton_core::{id::ServerAddr, observation::FailureKind};
+use baton_core::model::{id::ServerAddr, observation::FailureKind};
 
 /// Longest packet that is sent or received, in bytes. One row is one packet.
 const PACKET_MAX: usize = 4 << 20;

@@ -10,17 +10,13 @@ use tokio::time::Instant;
 use super::{
     canary::query_number,
     definition::Definition,
-    dialect::{
-        self, change,
-        events::{self as event_sql, Status},
-        reign, survey as sql,
-    },
+    dialect::{self, change, events as event_sql, events::Status, promotion, survey as sql},
     error::SessionError,
-    events, rights,
+    events, privileges,
     rows::{Named, is_on, pair},
     session::Session,
 };
-use baton_core::{
+use baton_core::model::{
     observation::{Events, FilterKind, Filters},
     version::Flavor,
 };
@@ -75,7 +71,7 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
     let skipped = variable(FilterKind::MarkedForSkip.name()).filter(|value| *value != "REPLICATE");
     filters.add(FilterKind::MarkedForSkip, skipped.unwrap_or_default());
 
-    let privileges = rights::held(session, STATEMENT_MS).await?;
+    let privileges = privileges::held(session, STATEMENT_MS).await?;
     let events = read_events(session, variable("event_scheduler").is_some_and(is_on)).await?;
     Ok(Survey {
         at,
@@ -88,7 +84,7 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         missing_for_events: missing_for_events(session, &events, &privileges).await?,
         events,
         privileges,
-        has_epoch_table: query_number(session, reign::EPOCH_TABLE).await? == Some(1),
+        has_epoch_table: query_number(session, promotion::EPOCH_TABLE).await? == Some(1),
     })
 }
 
@@ -116,7 +112,7 @@ async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Resul
 
 async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError> {
     let version = session.version;
-    let status = rows(session, "SHOW REPLICA STATUS", &dialect::look::channels(version)).await?;
+    let status = rows(session, "SHOW REPLICA STATUS", &dialect::probe::channels(version)).await?;
     let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
     if !status.is_empty() && version.has_replication_tables() {
         configuration = rows(session, "the channel options query", sql::CHANNEL_OPTIONS).await?;
@@ -147,7 +143,11 @@ async fn missing_for_events(
     privileges: &BTreeSet<String>,
 ) -> Result<Vec<&'static str>, SessionError> {
     let visible = !events.enabled.is_empty();
-    let may_be_hidden = !visible && events.scheduler && !rights::holds(privileges, "EVENT");
+    let may_be_hidden = !visible && events.scheduler && !privileges::holds(privileges, "EVENT");
     let hidden = may_be_hidden && query_number(session, event_sql::QUEUED).await? == Some(1);
-    Ok(if visible || hidden { rights::missing_for_events(session.version, privileges, visible) } else { Vec::new() })
+    Ok(if visible || hidden {
+        privileges::missing_for_events(session.version, privileges, visible)
+    } else {
+        Vec::new()
+    })
 }

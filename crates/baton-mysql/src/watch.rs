@@ -6,7 +6,7 @@
 //! free for an urgent probe. Work that can be slow, such as testing new connections and running user-defined queries,
 //! uses separate connections (`side`).
 
-mod side;
+mod checker;
 mod surveyor;
 
 use std::{
@@ -21,15 +21,15 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use self::{side::Checker, surveyor::Surveyor};
+use self::{checker::Checker, surveyor::Surveyor};
 use super::{
     error::SessionError,
     execute::MysqlServers,
-    look::{self, CheckResults, ProbeCache, ProbeOptions},
     options::Options,
+    probe::{self, CheckResults, ProbeCache, ProbeOptions},
     session::{ConnectionHints, Session},
 };
-use baton_core::{
+use baton_core::model::{
     id::ServerAddr,
     observation::{Observation, ProbeResult},
     time::Mono,
@@ -243,7 +243,7 @@ impl Watch {
         let now = Arc::clone(&self.now);
         let mut cache = std::mem::take(&mut state.cache);
         let taken = async {
-            let taken = look::take(session, &mut cache, probe, move || now());
+            let taken = probe::take(session, &mut cache, probe, move || now());
             tokio::pin!(taken);
             tokio::select! {
                 taken = &mut taken => return Ok(taken),

@@ -15,7 +15,7 @@ use axum::{
     response::Response,
 };
 
-use crate::core::hook::ON_BEHALF;
+use crate::core::failover::hook::ON_BEHALF;
 
 /// Header that Baton's web page sends with every write request. The value is ignored.
 pub(super) const OWN_PAGE: &str = "x-baton";

@@ -11,9 +11,10 @@ use serde_json::Value;
 
 use super::{
     ApiResult, Backend, FailoverFilter, Parameters,
-    acts::requested_by,
     cluster::{self, Cluster, Key},
-    names, recovery, success,
+    names,
+    operations::requested_by,
+    recovery, success,
     table::Table,
 };
 

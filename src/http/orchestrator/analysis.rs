@@ -14,10 +14,12 @@ use super::{
     timestamps::rfc3339_stamp,
 };
 use crate::core::{
-    analysis::{self, Analysis},
-    id::ServerAddr,
-    observation::{BinlogFormat, Observation, Receiver},
-    version::Flavor,
+    diagnose::analysis::{self, Analysis},
+    model::{
+        id::ServerAddr,
+        observation::{BinlogFormat, Observation, Receiver},
+        version::Flavor,
+    },
 };
 
 /// orchestrator's analysis code for a server that has only structural warnings.

@@ -14,13 +14,15 @@ use crate::{
         mysql_registration::MaintenanceWindow,
     },
     core::{
-        id::{ClusterKey, ServerAddr},
-        live::lag_s,
-        observation::Observation,
-        policy::Mode,
-        time::Mono,
+        model::{
+            id::{ClusterKey, ServerAddr},
+            observation::Observation,
+            policy::Mode,
+            time::Mono,
+        },
+        report::live::lag_s,
     },
-    engine::picture::ClusterState,
+    engine::cluster_state::ClusterState,
 };
 
 /// Replication lag, in seconds, above which a replica is reported as a problem. Matches orchestrator's

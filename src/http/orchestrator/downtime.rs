@@ -13,7 +13,7 @@ use crate::{
         mysql_failover::{LostRole, MysqlFailoverStatus},
         mysql_registration::MaintenanceWindow,
     },
-    core::{
+    core::model::{
         gtid::GtidSet,
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},

@@ -12,14 +12,16 @@ use super::{
 use crate::{
     api::mysql_cluster::PromotionRule as Registered,
     core::{
-        candidate,
-        gtid::GtidSet,
-        id::ServerAddr,
-        live::lag_s,
-        observation::{BinlogFormat, Channel, GtidMode, Observation, Receiver, SemiSyncSource},
-        policy::PromotionRule,
-        snapshot::ServerState,
-        version::Flavor,
+        failover::candidate,
+        model::{
+            gtid::GtidSet,
+            id::ServerAddr,
+            observation::{BinlogFormat, Channel, GtidMode, Observation, Receiver, SemiSyncSource},
+            policy::PromotionRule,
+            snapshot::ServerState,
+            version::Flavor,
+        },
+        report::live::lag_s,
     },
 };
 
@@ -130,7 +132,7 @@ fn replication(cluster: &Cluster, addr: &ServerAddr, probe: Option<&Observation>
     let replicas: Vec<Key> = cluster.picture.topology().replicas(addr).map(Key::from).collect();
     let (receiver, applier) = threads(channel);
     let lag = NullInt::from(probe.filter(|_| channel.is_some()).and_then(lag_s));
-    let error = |of: fn(&Channel) -> Option<&crate::core::observation::ThreadError>| {
+    let error = |of: fn(&Channel) -> Option<&crate::core::model::observation::ThreadError>| {
         channel.and_then(of).map_or_else(String::new, |error| error.message.clone())
     };
     let uuid = |addr: &ServerAddr| snapshot.last(addr).map(|probe| probe.identity.uuid.as_str());

@@ -10,18 +10,21 @@ use regex::Regex;
 
 use super::{
     ApiResult, Backend, Parameters,
-    acts::{ActionRequest, about, current_state, operation},
     cluster::{self, Cluster, Key},
     fields::Instance,
-    names, success,
+    names,
+    operations::{ActionRequest, about, current_state, operation},
+    success,
     table::Table,
 };
 use crate::{
     api::mysql_operation::OperationAction as Action,
     core::{
-        id::ServerAddr,
-        policy::patterns::{Compiler, PatternError},
-        relocation::obstacle,
+        maintain::relocation::obstacle,
+        model::{
+            id::ServerAddr,
+            policy::patterns::{Compiler, PatternError},
+        },
     },
 };
 

@@ -16,7 +16,7 @@ use super::{
     Backend,
     cluster::{self, Cluster},
 };
-use crate::{api::mysql_cluster::MYSQL_PORT, core::id::ServerAddr};
+use crate::{api::mysql_cluster::MYSQL_PORT, core::model::id::ServerAddr};
 
 /// Timeout of a DNS lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);

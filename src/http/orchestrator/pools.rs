@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     api::{MysqlRegistrationSpec, mysql_cluster::MYSQL_PORT, mysql_registration::Pool},
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
 };
 
 /// Lifetime of a submitted pool.

@@ -5,12 +5,16 @@
 
 use super::{cluster::Cluster, downtime::is_downtimed};
 use crate::core::{
-    candidate::{facts_of, rule_of},
-    id::ServerAddr,
-    observation::Observation,
-    policy::{PromotionRule, Within},
-    switchover,
-    version::Flavor,
+    failover::{
+        candidate::{facts_of, rule_of},
+        switchover,
+    },
+    model::{
+        id::ServerAddr,
+        observation::Observation,
+        policy::{PromotionRule, Within},
+        version::Flavor,
+    },
 };
 
 /// orchestrator's `ReasonableMaintenanceReplicationLagSeconds`.

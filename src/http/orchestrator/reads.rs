@@ -18,7 +18,7 @@ use super::{
     table::Table,
     tree::{self, Layout},
 };
-use crate::core::snapshot::{Reach, ServerState};
+use crate::core::model::snapshot::{Reach, ServerState};
 
 pub(super) fn routes() -> Table {
     let mut table = Table::default();

@@ -8,16 +8,16 @@ use axum::{
 
 use super::{
     ApiResult, Backend, Parameters,
-    acts::{self, ActionRequest, forced},
     cluster::{self, Key},
+    operations::{self, ActionRequest, forced},
     preconditions, recovery, success,
     table::Table,
 };
 use crate::{
     api::mysql_operation::OperationAction,
     core::{
-        analysis::{self, Act, Analysis},
-        id::ServerAddr,
+        diagnose::analysis::{self, Act, Analysis},
+        model::id::ServerAddr,
     },
 };
 
@@ -70,7 +70,7 @@ async fn recover(
         return Err(format!("Recovery not attempted: {addr} has no failure that a recovery would fix").into());
     };
     if !is_primary {
-        let spec = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
+        let spec = operations::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
         backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await?;
         let successor = to.as_ref().or_else(|| cluster.primary());
         return Ok(success(format!("Relocated the replicas of {addr}"), successor.map(Key::from)));
@@ -80,7 +80,7 @@ async fn recover(
     let mut spec = forced(cluster, to.as_ref().map(ServerAddr::to_string));
     spec.cause.server = Some(addr.to_string());
     // Put the requester first, so that truncation does not remove it. A server name alone can fill the field.
-    let reason = format!("{}: {} of {addr}", acts::requester_reason(), failure.code.name());
+    let reason = format!("{}: {} of {addr}", operations::requester_reason(), failure.code.name());
     spec.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
     spec.skip_hooks = lite || params.get("skipProcesses").is_some_and(|skips| skips == "true");
     let record = backend.ask(&cluster.key, ActionRequest::Failover(Box::new(spec))).await?;

@@ -20,7 +20,7 @@ use crate::{
             status::{FailoverPhase, StepOutcome},
         },
     },
-    core::{analysis::code::Code, id::ServerAddr},
+    core::{diagnose::analysis::code::Code, model::id::ServerAddr},
 };
 
 /// Number of hexadecimal digits of an object's UID that form the low bits of its numeric ID. The high bits are the

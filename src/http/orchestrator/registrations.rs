@@ -25,7 +25,7 @@ use crate::{
         MysqlRegistrationSpec,
         mysql_registration::{Candidate, MaintenanceWindow},
     },
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
 };
 
 /// Default duration of a downtime or maintenance.

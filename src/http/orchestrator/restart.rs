@@ -7,7 +7,7 @@ use axum::{
 };
 
 use super::{ApiResult, Backend, Parameters, names, success, table::Table};
-use crate::core::{
+use crate::core::model::{
     observation::{Observation, Receiver},
     version::Flavor,
 };
@@ -57,7 +57,7 @@ fn around(probe: &Observation, query: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{core::version::Version, testing::snapshot::Cluster};
+    use crate::{core::model::version::Version, testing::snapshot::Cluster};
 
     #[test]
     fn only_running_threads_are_stopped_and_restarted() {

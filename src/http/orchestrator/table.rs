@@ -1,5 +1,5 @@
 //! The route table of the API, with a summary and response type for each call. Both the router and the OpenAPI
-//! [description](crate::http::description) are built from it, so they always have the same calls.
+//! [description](crate::http::openapi) are built from it, so they always have the same calls.
 
 use axum::{Router, http::Method, routing::MethodRouter};
 use schemars::{JsonSchema, Schema, SchemaGenerator};

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     api::{MysqlRegistrationSpec, mysql_registration::Tag},
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
 };
 
 type Server = (String, String);

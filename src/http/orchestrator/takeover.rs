@@ -7,9 +7,10 @@ use axum::{
 
 use super::{
     ApiResult, Backend,
-    acts::{ActionRequest, forced, requested_by, requester_reason},
     cluster::Cluster,
-    names, preconditions,
+    names,
+    operations::{ActionRequest, forced, requested_by, requester_reason},
+    preconditions,
     recovery::{self, Recovery},
     success,
     table::Table,

@@ -16,26 +16,26 @@ use tower::ServiceExt;
 use super::{cluster::Cluster, *};
 use crate::{
     api::{ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT},
-    core::{
+    core::model::{
         id::ClusterKey,
         observation::{FailureKind, Receiver},
     },
-    engine::{facts::History, picture::ClusterState},
+    engine::{cluster_state::ClusterState, facts::History},
     testing::snapshot::{self, policy},
 };
 
 mod audited;
-mod called;
 mod client;
-mod drawn;
+mod cooldown;
+mod dns;
 mod endpoints;
-mod held;
 mod moving;
 mod operators;
 mod orders;
 mod registered;
 mod shapes;
 mod takeovers;
+mod topology_text;
 
 /// Author that the fake backend records for changes.
 const ANN: &str = "ann at 10.0.0.1";
@@ -130,7 +130,7 @@ impl Clusters for FakeBackend {
     }
 
     fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Result<Vec<IpAddr>, String>> {
-        async move { called::addresses(host) }.boxed()
+        async move { dns::addresses(host) }.boxed()
     }
 
     fn node(&self) -> Node {
@@ -211,7 +211,7 @@ impl Clusters for FakeBackend {
 
 fn cluster(name: &str, fixture: &mut snapshot::Cluster) -> Cluster {
     let snapshot = fixture.look();
-    let policy = crate::core::policy::Policy { cluster_name: name.to_owned(), ..policy() };
+    let policy = crate::core::model::policy::Policy { cluster_name: name.to_owned(), ..policy() };
     let record = json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFailover",
         "metadata": { "name": format!("{name}-7"), "uid": "f1111000-2222-3333-4444-555555555555", "creationTimestamp": "2026-01-01T00:00:00Z" },

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{cluster::Cluster, fields::Instance, instance::instance, tags};
-use crate::core::id::ServerAddr;
+use crate::core::model::id::ServerAddr;
 
 /// A replica has the status `lag` if its lag differs from its configured delay by more than this many seconds. Matches
 /// orchestrator's `ReasonableMaintenanceReplicationLagSeconds`.

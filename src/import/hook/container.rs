@@ -1,7 +1,7 @@
 //! Adaptation of a command to a hook's container, and detection of commands that would fail there.
 
 use crate::{
-    core::hook::text::{FREE_NAMES, PUNCTUATION, SENTENCES},
+    core::failover::hook::text::{FREE_NAMES, PUNCTUATION, SENTENCES},
     import::shell::words::{Word, split},
 };
 
@@ -14,7 +14,7 @@ const WRITERS: [&str; 4] = ["tee", "touch", "mkdir", "truncate"];
 ///
 /// The script may pass its variables to another shell, through `ssh`, `eval` or a pipe. The generated code therefore
 /// first replaces the shell metacharacters in each free-text variable that the script uses, as
-/// [`crate::core::hook::text::plain`] does.
+/// [`crate::core::failover::hook::text::plain`] does.
 pub(super) fn argument(script: &str) -> String {
     let variables = SENTENCES.map(|name| (name, ' ')).into_iter().chain(FREE_NAMES.map(|name| (name, '_')));
     let reduce = |(name, filler): (&str, char)| {

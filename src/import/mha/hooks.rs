@@ -12,7 +12,7 @@ use crate::{
             self, PostFailover, PostPrimaryFailover, PostSwitchover, PostUnsuccessfulFailover, PreFailover,
         },
     },
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     import::{
         Options,
         hook::{self, Script},

@@ -10,7 +10,7 @@ use crate::{
             Tls, TlsMode, Within,
         },
     },
-    core::policy::patterns::Compiler,
+    core::model::policy::patterns::Compiler,
     import::{Options, clusters::detect_only_spec, report::ReportBuilder, shortened},
 };
 

@@ -103,7 +103,7 @@ impl Trim for DeserializeGuard<MysqlFleet> {
     }
 }
 
-/// Keeps what [`crate::k8s::controller::dereference::servers_of`] reads.
+/// Keeps what [`crate::controllers::cluster::dereference::servers_of`] reads.
 impl Trim for Pod {
     fn trim(&mut self) {
         let field = format!("the labels of pod {}", self.name_any());

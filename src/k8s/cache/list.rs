@@ -15,7 +15,7 @@ const BYTES_MAX: u64 = 4 << 20;
 
 /// Lists all objects, and keeps only what `keep` returns for each. An oversized page is requested again with fewer objects.
 /// The caller sets the deadline.
-pub(in crate::k8s) async fn list_as<K: Resource + Clone + DeserializeOwned, T>(
+pub(crate) async fn list_as<K: Resource + Clone + DeserializeOwned, T>(
     api: &Api<K>,
     keep: impl Fn(K) -> T,
 ) -> kube::Result<Vec<T>> {

@@ -26,23 +26,23 @@ const OMITTED: &str = "(omitted)";
 const EXCESS: &str = "(excess)";
 
 /// Records in a cached object which limit it exceeds.
-pub(super) fn set_excess(meta: &mut ObjectMeta, message: String) {
+pub(crate) fn set_excess(meta: &mut ObjectMeta, message: String) {
     meta.annotations.get_or_insert_default().insert(EXCESS.to_owned(), message);
 }
 
 /// Returns a message that names the size limit that a cached pod or fleet exceeds. Such an object is incomplete and
 /// must not be used.
-pub(in crate::k8s) fn excess(meta: &ObjectMeta) -> Option<&str> {
+pub(crate) fn excess(meta: &ObjectMeta) -> Option<&str> {
     meta.annotations.as_ref()?.get(EXCESS).map(String::as_str)
 }
 
 /// Checks whether the cache has dropped some of the object's finalizers. If so, the object must be read again before
 /// its finalizers are patched.
-pub(in crate::k8s) fn lacks_finalizers(meta: &ObjectMeta) -> bool {
+pub(crate) fn lacks_finalizers(meta: &ObjectMeta) -> bool {
     meta.finalizers.iter().flatten().any(|name| name == OMITTED)
 }
 
-pub(super) fn trim(meta: &mut ObjectMeta) {
+pub(crate) fn trim(meta: &mut ObjectMeta) {
     meta.labels = meta.labels.take().map(known_entries);
     meta.annotations = meta.annotations.take().map(known_entries);
     meta.owner_references = None;

@@ -7,11 +7,11 @@ use serde_json::{Map, Value, json};
 use super::*;
 use crate::{
     api::{FINALIZER_RECOVERY, MysqlCluster, MysqlFailover, MysqlFleet, MysqlRegistration},
-    k8s::{
-        controller::dereference::{Places, servers_of},
-        deadline::CALL,
-        records::finalizer,
+    controllers::{
+        cluster::dereference::{Places, servers_of},
+        failover::records::finalizer,
     },
+    k8s::deadline::CALL,
     testing::api_server::ApiServer,
 };
 

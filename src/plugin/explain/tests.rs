@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    core::readiness::Readiness,
+    core::report::readiness::Readiness,
     plugin::tests::{
         after_failover, cluster, degraded, failing_over, healthy, now, paused, record, refused, session, set,
         succeeded, switched_over, with,
@@ -125,7 +125,7 @@ fn verdict_agrees_with_the_engine_for_every_readiness_reason() {
             let starts = engine.begins() && !(engine.waits() && failure == Some("StalledPrimary"));
             let limited = reason == "Blocked" && failure.is_none();
             let object = with_readiness("False", reason, "details", failure);
-            assert_eq!(crate::words::cluster::is_blocked(&cluster(object.clone())), !starts, "{reason} {failure:?}");
+            assert_eq!(crate::render::cluster::is_blocked(&cluster(object.clone())), !starts, "{reason} {failure:?}");
             let text = explained(object, &[]);
             let claims = ["start a failover", "cooldown limits", "not fail over automatically", " fail over:"];
             assert_eq!(

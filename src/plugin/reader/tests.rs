@@ -6,8 +6,8 @@ use serde_json::json;
 use super::*;
 use crate::{
     api::common::Duration,
-    core::prognosis::OperatorResponse,
-    engine::foresee,
+    core::report::prediction::OperatorResponse,
+    engine::what_if,
     plugin::{
         Session, Wait, ack, doctor, explain, failover, history,
         logs::{self, Operator, tests::server_with_logs},
@@ -71,7 +71,7 @@ fn api_server() -> ApiServer {
     cluster["status"]["analyses"] = degraded()["status"]["analyses"].take();
     cluster["status"]["quarantined"] = quarantined()["status"]["quarantined"].take();
     record["spec"]["cause"]["reason"] = json!("");
-    let what = foresee::predict_failure(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
+    let what = what_if::predict_failure(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
     let mut prognosis =
         json!(OperatorResponse { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
     [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(inject);

@@ -5,11 +5,13 @@ use serde_json::json;
 use super::*;
 use crate::{
     core::{
-        hook::{Event, HookSpec},
-        id::Epoch,
-        policy::{Mode, Policy},
+        failover::hook::{Event, HookSpec},
+        model::{
+            id::Epoch,
+            policy::{Mode, Policy},
+        },
     },
-    engine::{facts::History, foresee, picture::ClusterState},
+    engine::{cluster_state::ClusterState, facts::History, what_if},
     plugin::tests::{healthy, session, with},
     testing::snapshot::{Cluster, addr, policy},
 };
@@ -38,7 +40,7 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> ClusterState {
     ];
     change(&mut policy);
     let history = History::default();
-    let view = Some(foresee::decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
+    let view = Some(what_if::decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
     ClusterState::new(snapshot, policy, history, view)
 }
 
@@ -46,7 +48,7 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> ClusterState {
 fn prediction_is_printed_for_each_server_role() {
     let usual = picture(|_| {});
     let predicted = |picture: &ClusterState, server: &str| {
-        render(&foresee::predict_failure(picture, &addr(server)).unwrap(), &PodNames::default())
+        render(&what_if::predict_failure(picture, &addr(server)).unwrap(), &PodNames::default())
     };
     insta::assert_snapshot!("primary", predicted(&usual, "p"));
     insta::assert_snapshot!("intermediate", predicted(&usual, "r2"));
@@ -59,7 +61,7 @@ fn prediction_is_printed_for_each_server_role() {
 #[test]
 fn blocked_failover_chooses_no_candidate() {
     let text =
-        |picture: ClusterState| render(&foresee::predict_failure(&picture, &addr("p")).unwrap(), &PodNames::default());
+        |picture: ClusterState| render(&what_if::predict_failure(&picture, &addr("p")).unwrap(), &PodNames::default());
     assert!(text(picture(|_| {})).contains("r1:3306 would be chosen: "));
     let paused = text(picture(|policy| policy.paused = true));
     assert!(paused.contains("r1:3306 would be chosen once the block is lifted: "), "{paused}");
@@ -71,7 +73,7 @@ async fn json_output_is_the_prediction_from_the_operator() {
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [{ "name": "main" }] },
         "metadata": { "name": "baton-a", "namespace": "baton", "labels": { "app": "baton" } } });
     server.put("pods", &pod);
-    let prognosis = foresee::predict_failure(&picture(|_| {}), &addr("p")).unwrap();
+    let prognosis = what_if::predict_failure(&picture(|_| {}), &addr("p")).unwrap();
     server.set_proxied(move |pod, path| {
         assert_eq!((pod, path), ("baton-a:8080", "clusters/prod/shop/kill/u/db-1:3306"));
         let predicted = OperatorResponse {

@@ -2,8 +2,8 @@
 
 use crate::{
     core::{
-        id::{ClusterKey, Epoch},
-        status::AnalysisView,
+        model::id::{ClusterKey, Epoch},
+        report::status::AnalysisView,
     },
     telemetry::{
         event::{Event, EventType, KubernetesEvent},

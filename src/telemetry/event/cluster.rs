@@ -1,7 +1,7 @@
 //! Telemetry events for a cluster that is accepted, rejected, changed or removed.
 
 use crate::{
-    core::{analysis::Code, id::ClusterKey, status::ClusterView},
+    core::{diagnose::analysis::Code, model::id::ClusterKey, report::status::ClusterView},
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
         metrics::Metrics,
@@ -124,7 +124,10 @@ pub use self::ClusterViewChanged as ClusterShown;
 mod tests {
     use super::*;
     use crate::{
-        core::{id::Epoch, readiness::Readiness, status::ConditionValue},
+        core::{
+            model::id::Epoch,
+            report::{readiness::Readiness, status::ConditionValue},
+        },
         telemetry::logging::tests::Lines,
     };
 

@@ -1,7 +1,7 @@
 //! Telemetry event for finished hook runs.
 
 use crate::{
-    core::{hook::Run, id::ClusterKey},
+    core::{failover::hook::Run, model::id::ClusterKey},
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
         metrics::Metrics,
@@ -51,7 +51,7 @@ impl Event for HookEnded<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::hook;
+    use crate::core::failover::hook;
 
     #[test]
     fn only_failures_produce_kubernetes_events() {

@@ -2,7 +2,7 @@
 //! level.
 
 use crate::{
-    core::{
+    core::model::{
         id::{ClusterKey, ServerAddr},
         observation::{Failure, FailureKind},
     },
@@ -75,7 +75,7 @@ impl Event for ServerBack<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{core::time::Mono, telemetry::logging::tests::Lines};
+    use crate::{core::model::time::Mono, telemetry::logging::tests::Lines};
 
     #[test]
     fn repeated_probe_failures_are_logged_once_and_always_counted() {

@@ -2,9 +2,8 @@
 
 use crate::{
     core::{
-        gtid::GtidSet,
-        id::ClusterKey,
-        status::{Acknowledged, Quarantined},
+        model::{gtid::GtidSet, id::ClusterKey},
+        report::status::{Acknowledged, Quarantined},
     },
     telemetry::{
         event::{Event, EventType, KubernetesEvent},

@@ -3,8 +3,8 @@
 
 use crate::{
     core::{
-        id::{ClusterKey, ServerAddr},
-        recovery::{Cause, FailedRole, Outcome, Phase, Recovery, RecoveryKind},
+        failover::recovery::{Cause, FailedRole, Outcome, Phase, Recovery, RecoveryKind},
+        model::id::{ClusterKey, ServerAddr},
     },
     telemetry::{
         event::{Event, EventType, KubernetesEvent},

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
         metrics::Metrics,

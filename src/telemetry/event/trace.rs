@@ -1,7 +1,7 @@
 //! Telemetry event for traces that could not be delivered.
 
 use crate::{
-    core::id::ClusterKey,
+    core::model::id::ClusterKey,
     telemetry::{event::Event, metrics::Metrics},
 };
 

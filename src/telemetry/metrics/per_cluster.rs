@@ -8,7 +8,7 @@ use std::{
 
 use prometheus::core::{MetricVec, MetricVecBuilder};
 
-use crate::core::id::ClusterKey;
+use crate::core::model::id::ClusterKey;
 
 /// Metric family, with the label values that each cluster has used.
 pub(super) struct PerCluster<V> {

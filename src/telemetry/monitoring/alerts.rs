@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::core::analysis::{Code, Severity};
+use crate::core::diagnose::analysis::{Code, Severity};
 
 /// Alert that is not derived from an analysis code. `docs/alerts.md` has a section for each.
 #[derive(Debug, Clone, Copy)]

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::core::analysis::{Code, Severity};
+use crate::core::diagnose::analysis::{Code, Severity};
 
 /// Width of Grafana's layout grid, in columns.
 const COLUMNS: u64 = 24;

@@ -8,10 +8,12 @@ use serde_json::Value;
 use super::{alerts::Rules, *};
 use crate::{
     core::{
-        analysis::Code,
-        id::{ClusterKey, Epoch},
-        observation::FailureKind,
-        recovery::Phase,
+        diagnose::analysis::Code,
+        failover::recovery::Phase,
+        model::{
+            id::{ClusterKey, Epoch},
+            observation::FailureKind,
+        },
     },
     telemetry::metrics::{Metrics, WriteOutcome},
 };

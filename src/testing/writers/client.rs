@@ -13,7 +13,7 @@ use super::{
     table::{bounded, options},
 };
 use crate::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::history::{Attempt, Outcome, RowId},
 };
 

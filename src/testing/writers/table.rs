@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Config;
 use crate::{
-    core::id::ServerAddr,
+    core::model::id::ServerAddr,
     testing::history::{History, RowId, Verdict},
 };
 

@@ -6,10 +6,10 @@ use std::{
 };
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         id::ServerAddr,
         observation::Observation,
-        step::{Action, ActionError},
         time::Mono,
     },
     engine::ports::Servers,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton::core::{
+use baton::core::model::{
+    action::{Action, ActionError},
     id::ServerAddr,
     observation::{Observation, Receiver},
-    step::{Action, ActionError},
 };
 use tokio::time::{Instant, sleep};
 

@@ -1,14 +1,18 @@
 //! The scripts of the contract tests.
 
 use baton::{
-    core::{id::Epoch, step::Action},
+    core::model::{action::Action, id::Epoch},
     testing::series::Series,
 };
 use tokio::runtime::Builder;
 
 use super::{
     real::Real,
-    script::{BuildAction, Line, Line::*, ProcessEvent, Setup, play},
+    script::{
+        BuildAction,
+        Line::{self, *},
+        ProcessEvent, Setup, play,
+    },
     simulated::Simulated,
 };
 

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use baton::{
-    core::{
+    core::model::{
+        action::{Action, ActionError},
         gtid::GtidSet,
         id::ServerAddr,
         observation::Observation,
-        step::{Action, ActionError},
     },
     engine::ports::Servers,
 };

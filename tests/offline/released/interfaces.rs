@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use baton::{cli::Cli, http::description};
+use baton::{cli::Cli, http::openapi};
 use clap::CommandFactory;
 use serde_json::{Value, json};
 
@@ -116,7 +116,7 @@ fn released_chart_values_keep_their_defaults() {
 
 #[test]
 fn released_routes_are_served() {
-    let now: Value = serde_saphyr::from_str(&description::render().unwrap()).unwrap();
+    let now: Value = serde_saphyr::from_str(&openapi::render().unwrap()).unwrap();
     let routes = read("routes.txt");
     assert_eq!(routes.lines().count(), 231);
     for (method, route) in routes.lines().map(|line| line.split_once(' ').unwrap()) {

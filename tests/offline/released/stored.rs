@@ -4,7 +4,7 @@ use std::{process::Command, time::Duration};
 
 use baton::{
     api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover},
-    app::export::{ExportRequest, Manifest, save},
+    jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
         options::{Account, Tls, TlsMode},

@@ -5,25 +5,25 @@ use std::{collections::BTreeSet, time::Duration};
 
 use baton::{
     api::{MysqlCluster, MysqlFailover},
-    core::{
-        id::{ClusterKey, ServerAddr},
-        recovery::{Phase, Recovery},
-    },
-    engine::ports::JournalError,
-    k8s::{
-        controller::{
+    controllers::{
+        cluster::{
             change::{Change, ClusterChange},
             mysql_cluster::{Controller, Scope},
-            show::StatusWriter,
             status::{Problem, StatusInput},
+            status_writer::StatusWriter,
         },
-        records::{
+        failover::records::{
             Records,
             history::{acknowledge, history},
         },
-        reviews::{self, CHANGING, READING},
-        routing::{Routing, ServiceConfig, ServiceRole, readers::Readers},
+        routing::services::{Routing, ServiceConfig, ServiceRole, readers::Readers},
     },
+    core::{
+        failover::recovery::{Phase, Recovery},
+        model::id::{ClusterKey, ServerAddr},
+    },
+    engine::ports::JournalError,
+    k8s::reviews::{self, CHANGING, READING},
 };
 use jiff::Timestamp;
 use k8s_openapi::api::{

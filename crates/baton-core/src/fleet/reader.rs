@@ -6,7 +6,7 @@ use super::{
     Inventory, Listed, Problems, ROWS_MAX, Seed,
     row::{self, COLUMNS, Entry, excerpt},
 };
-use crate::id::ServerAddr;
+use crate::model::id::ServerAddr;
 
 /// Maximum number of ignored columns that the warning names.
 const IGNORED_MAX: usize = 20;

@@ -3,7 +3,7 @@
 use std::net::Ipv6Addr;
 
 use super::Seed;
-use crate::{
+use crate::model::{
     id::{ServerAddr, is_cluster_name, is_domain},
     query::{parse_rule, trim},
 };

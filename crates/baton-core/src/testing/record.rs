@@ -1,8 +1,8 @@
 //! Builds a minimal recovery record, so that tests set only the fields that matter to them.
 
 use crate::{
-    id::{Epoch, ServerAddr},
-    recovery::{Cause, FailedRole, Recovery},
+    failover::recovery::{Cause, FailedRole, Recovery},
+    model::id::{Epoch, ServerAddr},
 };
 
 /// Returns the initial record of a failover for a dead primary, with no steps and no other details.

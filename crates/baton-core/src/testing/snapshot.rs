@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
+use crate::model::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{
@@ -44,7 +44,7 @@ pub fn policy() -> Policy {
             networks: Vec::new(),
             port: 3306,
         },
-        verification: crate::policy::Verification::Unverified,
+        verification: crate::model::policy::Verification::Unverified,
         promotion: Promotion {
             registered: BTreeMap::new(),
             rules: Vec::new(),
@@ -145,7 +145,7 @@ impl Cluster {
         self.names.push(name.to_owned());
         let number = u32::try_from(self.names.len()).unwrap_or(u32::MAX);
         let server = Server { observation: observation(name, number), failure: None, looked_at: true, hears: true };
-        self.snapshot.servers.insert(addr(name), crate::snapshot::ServerState::default());
+        self.snapshot.servers.insert(addr(name), crate::model::snapshot::ServerState::default());
         self.servers.entry(name.to_owned()).or_insert(server)
     }
 
@@ -198,7 +198,7 @@ impl Cluster {
     pub fn lose_source(&mut self, name: &str) {
         for channel in &mut self.server(name).observation.channels {
             channel.receiver = Receiver::Connecting;
-            channel.receiver_error = Some(crate::observation::ThreadError {
+            channel.receiver_error = Some(crate::model::observation::ThreadError {
                 code: 2003,
                 message: "Error connecting to source. This was attempt 1".to_owned(),
             });

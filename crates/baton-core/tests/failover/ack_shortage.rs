@@ -3,14 +3,16 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    id::Epoch,
-    policy::{DataLoss, Mode},
-    recovery::{
+    failover::recovery::{
         Cause, FORCED, Loss, Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
-    time::Mono,
+    model::{
+        action::Action,
+        id::Epoch,
+        policy::{DataLoss, Mode},
+        time::Mono,
+    },
 };
 
 use super::{

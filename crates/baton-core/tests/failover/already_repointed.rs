@@ -1,7 +1,7 @@
 //! Takeovers after replicas were repointed to the chosen server. The next leader leaves them connected as long as that
 //! server remains the choice.
 
-use baton_core::{policy::Policy, recovery::Phase};
+use baton_core::{failover::recovery::Phase, model::policy::Policy};
 
 use super::fleet::{Server, World, addr, policy};
 

@@ -1,8 +1,8 @@
 //! Failovers with stuck appliers: stopped with an error, or running without progress, as on a full disk.
 
 use baton_core::{
-    policy::{Policy, PromotionRule},
-    recovery::{Phase, machine::Machine},
+    failover::recovery::{Phase, machine::Machine},
+    model::policy::{Policy, PromotionRule},
 };
 
 use super::{

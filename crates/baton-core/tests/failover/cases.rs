@@ -1,16 +1,16 @@
 //! Example-based tests of single failovers.
 
 use baton_core::{
-    policy::{DataLoss, PromotionRule},
-    recovery::{
+    failover::recovery::{
         Loss, Phase, Verdict,
         machine::{Effect, Event, Gate},
     },
+    model::policy::{DataLoss, PromotionRule},
 };
 
 use super::fleet::{Delivery, Server, World, addr, policy, trx};
 
-fn run(world: &mut World, policy: &baton_core::policy::Policy) -> baton_core::recovery::Recovery {
+fn run(world: &mut World, policy: &baton_core::model::policy::Policy) -> baton_core::failover::recovery::Recovery {
     let mut machine = world.machine(policy);
     assert!(world.run(&mut machine, 2000, |_| 0), "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
     machine.record().clone()

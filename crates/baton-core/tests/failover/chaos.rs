@@ -17,15 +17,17 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    id::Epoch,
-    policy::{DataLoss, Policy},
-    recovery::{
+    failover::recovery::{
         Cause, FORCED, Phase,
         leave::When,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
-    time::Mono,
+    model::{
+        action::Action,
+        id::Epoch,
+        policy::{DataLoss, Policy},
+        time::Mono,
+    },
 };
 use proptest::prelude::*;
 

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    recovery::machine::{Effect, Event, Gate, Machine},
-    time::Mono,
+    failover::recovery::machine::{Effect, Event, Gate, Machine},
+    model::time::Mono,
 };
 
 use super::fleet::{Delivery, World};

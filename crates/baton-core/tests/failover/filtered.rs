@@ -1,9 +1,8 @@
 //! Failovers in which a filtered replica that sends no semi-sync ACKs is ahead of every candidate.
 
 use baton_core::{
-    id::Epoch,
-    recovery::{Cause, Loss, Phase, Recovery, machine::Machine},
-    snapshot::forgot::LostTransactions,
+    failover::recovery::{Cause, Loss, Phase, Recovery, machine::Machine},
+    model::{id::Epoch, snapshot::lost_transactions::LostTransactions},
 };
 
 use super::fleet::{Server, World, addr, policy, trx};

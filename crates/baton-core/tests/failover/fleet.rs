@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 
 use baton_core::{
-    gtid::GtidSet,
-    id::{Epoch, ServerAddr},
-    observation::{Failure, FailureKind, Observation},
-    policy::Policy,
-    recovery::{
+    failover::recovery::{
         Cause, Recovery,
         machine::{Effect, Event, Machine},
     },
-    snapshot::Snapshot,
-    step::{Action, ActionError},
-    time::Mono,
+    model::{
+        action::{Action, ActionError},
+        gtid::GtidSet,
+        id::{Epoch, ServerAddr},
+        observation::{Failure, FailureKind, Observation},
+        policy::Policy,
+        snapshot::Snapshot,
+        time::Mono,
+    },
 };
 
 pub use super::servers::{Server, addr, one, policy, trx};

@@ -1,16 +1,18 @@
 //! Forced failovers of a primary that is alive, dead or unreachable.
 
 use baton_core::{
-    id::Epoch,
-    policy::{DataLoss, Policy, PromotionRule},
-    recovery::{
+    failover::recovery::{
         Cause, FORCED, Loss, Phase, Recovery,
         leave::When,
         machine::{Effect, Event, Gate, Machine},
     },
-    snapshot::Stall,
-    step::Action,
-    time::Mono,
+    model::{
+        action::Action,
+        id::Epoch,
+        policy::{DataLoss, Policy, PromotionRule},
+        snapshot::Stall,
+        time::Mono,
+    },
 };
 use proptest::prelude::*;
 

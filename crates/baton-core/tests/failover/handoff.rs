@@ -1,12 +1,12 @@
 //! Tests of the handoff of a recovery to a Job.
 
 use baton_core::{
-    policy::DataLoss,
-    recovery::{
+    failover::recovery::{
         Loss, Phase, Stored,
         leave::When,
         machine::{Effect, Event, Gate, Machine},
     },
+    model::policy::DataLoss,
 };
 
 use super::fleet::{Delivery, Server, World, addr, one, policy, trx};

@@ -1,7 +1,7 @@
 //! Switchovers whose leader fails after each effect in turn. At that point the target stays healthy, stops making
 //! progress, or fails too.
 
-use baton_core::recovery::Phase;
+use baton_core::failover::recovery::Phase;
 
 use super::{
     fleet::{Server, World, addr, policy, trx},

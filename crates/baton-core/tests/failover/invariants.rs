@@ -1,8 +1,8 @@
 //! Invariants that are checked after every step of every run.
 
 use baton_core::{
-    gtid::GtidSet,
-    recovery::{Loss, Phase, machine::Machine},
+    failover::recovery::{Loss, Phase, machine::Machine},
+    model::gtid::GtidSet,
 };
 
 use super::fleet::{Server, World};

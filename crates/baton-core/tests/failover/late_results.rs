@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    recovery::{
+    failover::recovery::{
         Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
+    model::action::Action,
 };
 
 use super::{

@@ -1,6 +1,6 @@
 //! Recoveries with a replica that a user has stopped and put under maintenance.
 
-use baton_core::{policy::Policy, recovery::Phase};
+use baton_core::{failover::recovery::Phase, model::policy::Policy};
 
 use super::{
     fleet::{Server, World, addr, policy},

@@ -1,7 +1,7 @@
 //! Property test of the invariants, over random clusters, random effect orders, executor crashes after any number of
 //! effects, and replicas that die during the failover.
 
-use baton_core::recovery::Phase;
+use baton_core::failover::recovery::Phase;
 use proptest::prelude::*;
 
 use super::{

@@ -3,14 +3,11 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    id::Epoch,
-    policy::Mode,
-    recovery::{
+    failover::recovery::{
         Cause, FORCED, Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
-    time::Mono,
+    model::{action::Action, id::Epoch, policy::Mode, time::Mono},
 };
 
 use super::{

@@ -1,10 +1,8 @@
 //! The record in the fake cluster: how it is persisted, and how another executor resumes from it.
 
 use baton_core::{
-    policy::Policy,
-    recovery::{Recovery, machine::Machine},
-    snapshot::Snapshot,
-    time::Mono,
+    failover::recovery::{Recovery, machine::Machine},
+    model::{policy::Policy, snapshot::Snapshot, time::Mono},
 };
 
 use super::fleet::{Delivery, World, addr};

@@ -1,12 +1,11 @@
 //! Regression tests for races that the model checker found (crates/baton-core/tests/model).
 
 use baton_core::{
-    id::Epoch,
-    recovery::{
+    failover::recovery::{
         Cause, FORCED, Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
+    model::{action::Action, id::Epoch},
 };
 
 use super::fleet::{Delivery, Server, World, addr, one, policy};

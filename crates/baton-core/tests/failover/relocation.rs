@@ -7,21 +7,22 @@
 use std::collections::BTreeSet;
 
 use baton_core::{
-    analysis::{Act, Analysis, Code},
-    gtid::GtidSet,
-    id::{Epoch, ServerAddr},
-    observation::{FailureKind, Observation, Receiver},
-    policy::{Policy, ServerFacts},
-    recovery::{Phase, Recovery},
-    relocation::{
-        Tried,
-        course::{RelocationRun, RelocationStart},
-        obstacle, plan,
+    diagnose::analysis::{Act, Analysis, Code},
+    failover::recovery::{Phase, Recovery},
+    maintain::relocation::{
+        Tried, obstacle, plan,
+        run::{RelocationRun, RelocationStart},
     },
-    snapshot::Snapshot,
-    step::{Action, ActionError},
+    model::{
+        action::{Action, ActionError},
+        gtid::GtidSet,
+        id::{Epoch, ServerAddr},
+        observation::{FailureKind, Observation, Receiver},
+        policy::{Policy, ServerFacts},
+        snapshot::Snapshot,
+        topology::Topology,
+    },
     testing::snapshot::{Cluster, addr, policy, transactions},
-    topology::Topology,
 };
 use proptest::prelude::*;
 
@@ -106,7 +107,7 @@ impl World {
                 Odd::ApplierFailed => seen.channels[0].applier_running = false,
                 Odd::Errant => seen.executed = seen.executed.union(&transactions(own, 2)),
                 Odd::Purged => seen.purged = transactions(1, shape.applied),
-                Odd::Old => seen.identity.version = baton_core::version::Version::mysql(8, 0, 40),
+                Odd::Old => seen.identity.version = baton_core::model::version::Version::mysql(8, 0, 40),
                 Odd::Dead => self.fleet.fail(&name(index), FailureKind::Silent),
             }
         }

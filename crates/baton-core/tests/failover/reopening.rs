@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    id::Epoch,
-    membership::Membership,
-    policy::{Mode, Policy, PromotionRule, SemiSync},
-    recovery::{
+    failover::recovery::{
         Cause, Phase,
         machine::{Event, Gate, Machine},
     },
-    snapshot::Snapshot,
-    time::Mono,
+    model::{
+        id::Epoch,
+        membership::Membership,
+        policy::{Mode, Policy, PromotionRule, SemiSync},
+        snapshot::Snapshot,
+        time::Mono,
+    },
 };
 use proptest::prelude::*;
 

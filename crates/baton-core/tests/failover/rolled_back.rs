@@ -4,9 +4,8 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    recovery::machine::{Effect, Event, Gate},
-    time::Mono,
-    version::Version,
+    failover::recovery::machine::{Effect, Event, Gate},
+    model::{time::Mono, version::Version},
 };
 
 use super::{

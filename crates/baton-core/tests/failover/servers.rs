@@ -1,6 +1,6 @@
 //! A fake server with the MySQL behavior that a failover depends on, and a policy for clusters of such servers.
 
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
     observation::{

@@ -3,14 +3,11 @@
 use std::collections::VecDeque;
 
 use baton_core::{
-    id::Epoch,
-    policy::Policy,
-    recovery::{
+    failover::recovery::{
         Cause, Loss, Outcome, Phase, Recovery, SWITCHOVER, Switchover,
         machine::{Effect, Event, Gate, Machine},
     },
-    step::Action,
-    time::Mono,
+    model::{action::Action, id::Epoch, policy::Policy, time::Mono},
 };
 use proptest::prelude::*;
 

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use crate::{
+    cluster_state::{ClusterState, StateRequest},
     facts::{Desired, History},
-    picture::{ClusterState, StateRequest},
-    watching::ClusterProbeSchedule,
+    probe_schedule::ClusterProbeSchedule,
 };
-use baton_core::{id::ServerAddr, observation::ProbeResult, status::ClusterView};
+use baton_core::{
+    model::{id::ServerAddr, observation::ProbeResult},
+    report::status::ClusterView,
+};
 
 /// Input channels of a cluster's task.
 #[derive(Debug)]

@@ -4,25 +4,24 @@ use std::sync::Arc;
 
 use super::{Cluster, history::past, limiter::PermitState, missing_record::MissingRecord};
 use crate::{
-    calm::GAP_MS,
     decide,
     ports::{ClusterPorts, JournalError},
-    recover::Runner,
+    runner::Runner,
+    scheduler::GAP_MS,
 };
 use baton_core::{
-    analysis::{self, Analysis},
-    hook,
-    id::Epoch,
-    readiness,
-    recovery::{
-        Phase, Recovery, RecoveryKind,
-        machine::{Event, Machine},
-        record_name,
+    diagnose::analysis::{self, Analysis},
+    failover::{
+        hook,
+        recovery::{
+            Phase, Recovery, RecoveryKind,
+            machine::{Event, Machine},
+            record_name,
+        },
+        request::Request,
     },
-    request::Request,
-    snapshot::ServerState,
-    time::Mono,
-    topology::Topology,
+    model::{id::Epoch, snapshot::ServerState, time::Mono, topology::Topology},
+    report::readiness,
 };
 
 /// Backoff after an automatic failover that promoted no server, in milliseconds.

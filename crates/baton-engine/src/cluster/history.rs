@@ -7,15 +7,19 @@ use futures::FutureExt;
 
 use super::{Cluster, Completion, job::AFTER_FAILED_TAKEOVER, servers::left_behind};
 use crate::{
-    calm::GAP_MS,
     facts::History,
     ports::{ClusterPorts, JournalError},
+    scheduler::GAP_MS,
 };
 use baton_core::{
-    id::{Epoch, ServerAddr},
-    recovery::{Recovery, record_name},
-    throttle::Past,
-    time::Mono,
+    failover::{
+        cooldown::Past,
+        recovery::{Recovery, record_name},
+    },
+    model::{
+        id::{Epoch, ServerAddr},
+        time::Mono,
+    },
 };
 
 /// State of the reads that fill the history.

@@ -8,11 +8,13 @@ use futures::FutureExt;
 use super::{Cluster, Completion};
 use crate::ports::{ActionError, ClusterPorts};
 use baton_core::{
-    id::ServerAddr,
-    observation::Observation,
-    repair::attempts::Attempts,
-    step::{Action, PlannedAction},
-    time::Mono,
+    maintain::repair::attempts::Attempts,
+    model::{
+        action::{Action, PlannedAction},
+        id::ServerAddr,
+        observation::Observation,
+        time::Mono,
+    },
 };
 
 /// Timeout of one housekeeping action, in milliseconds.

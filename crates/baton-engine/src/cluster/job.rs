@@ -10,15 +10,16 @@ use futures::FutureExt;
 
 use super::{Cluster, Completion};
 use crate::{
-    calm::GAP_MS,
     facts::History,
     ports::{ClusterPorts, JournalError},
+    scheduler::GAP_MS,
 };
 use baton_core::{
-    claim,
-    id::Epoch,
-    recovery::{JobRecord, JobReservation, Phase, Recovery, leave::When, machine::Machine},
-    time::Mono,
+    failover::{
+        executor_lease,
+        recovery::{JobRecord, JobReservation, Phase, Recovery, leave::When, machine::Machine},
+    },
+    model::{id::Epoch, time::Mono},
 };
 
 /// Message for a recovery that is configured to run in a Job but cannot.
@@ -165,7 +166,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
     fn overdue(&self, hold: &JobReservation, now: Mono) -> bool {
         let held = self.reads.hold_seen.as_ref().filter(|(version, _)| *version == hold.version);
-        held.is_some_and(|(_, since)| claim::overdue(hold, *since, now))
+        held.is_some_and(|(_, since)| executor_lease::overdue(hold, *since, now))
     }
 
     /// Notes that the recovery was handed to its Job. Until a read shows the record's new version, the leader waits

@@ -2,8 +2,8 @@
 //! until the new primary is writable.
 
 use super::Cluster;
-use crate::{ports::ClusterPorts, turns::RecoveryPermit};
-use baton_core::{analysis::Analysis, time::Mono};
+use crate::{ports::ClusterPorts, recovery_limiter::RecoveryPermit};
+use baton_core::{diagnose::analysis::Analysis, model::time::Mono};
 
 /// Longest time for which a recovery holds its permit, in milliseconds. A recovery that takes longer is waiting for
 /// servers, so it releases the permit for another cluster.

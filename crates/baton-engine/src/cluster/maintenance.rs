@@ -11,12 +11,12 @@ use futures::future::BoxFuture;
 
 use super::{Cluster, Completion};
 use crate::{
-    calm::GAP_MS,
     ports::{ActionError, ClusterPorts, JournalError},
+    scheduler::GAP_MS,
 };
-use baton_core::{
+use baton_core::model::{
+    action::{Action, PlannedAction},
     id::ServerAddr,
-    step::{Action, PlannedAction},
     time::Mono,
 };
 

@@ -12,13 +12,15 @@ use super::{Cluster, Completion};
 use crate::{
     facts::History,
     ports::{ClusterPorts, JournalError},
-    recover::Runner,
+    runner::Runner,
 };
 use baton_core::{
-    id::{Epoch, ServerAddr},
-    recovery::Recovery,
-    step::{Action, PlannedAction},
-    time::Mono,
+    failover::recovery::Recovery,
+    model::{
+        action::{Action, PlannedAction},
+        id::{Epoch, ServerAddr},
+        time::Mono,
+    },
 };
 
 /// In-memory state of an unfinished recovery whose record may be missing.

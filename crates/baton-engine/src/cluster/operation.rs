@@ -12,11 +12,13 @@ use super::{
 };
 use crate::ports::{ClusterPorts, JournalError};
 use baton_core::{
-    id::ServerAddr,
-    operation::OperationRun,
-    step::{Action, ActionError, PlannedAction},
-    time::Mono,
-    topology::Topology,
+    maintain::operation::OperationRun,
+    model::{
+        action::{Action, ActionError, PlannedAction},
+        id::ServerAddr,
+        time::Mono,
+        topology::Topology,
+    },
 };
 
 impl MaintenanceTask for OperationRun {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::{Cluster, replace};
 use crate::{
+    cluster_state::{ClusterState, StateRequest},
     facts::History,
-    picture::{ClusterState, StateRequest},
     ports::ClusterPorts,
-    watching,
+    probe_schedule,
 };
 
 /// Minimum time between two publications of unchanged cluster state, in milliseconds. It is slightly shorter than the
@@ -20,7 +20,8 @@ const RECOVERING_MS: u64 = 100;
 impl<W: ClusterPorts> Cluster<W> {
     /// Publishes the probe schedule. `leads` is whether this process may act as the leader.
     pub(super) fn publish_schedule(&self, leads: bool) {
-        let mut schedule = watching::probe_schedule(&self.snapshot, &self.desired.policy, self.recovery.is_running());
+        let mut schedule =
+            probe_schedule::probe_schedule(&self.snapshot, &self.desired.policy, self.recovery.is_running());
         // Only the leader writes to Baton's tables. It does not do so during an unfinished recovery, whose executor
         // decides which server is writable.
         if !leads || self.history.unfinished.is_some() {

@@ -14,22 +14,24 @@ use super::{
 };
 use crate::{
     decide,
-    outlook::RepairPlan,
     ports::{ClusterPorts, JournalError},
+    repair_plan::RepairPlan,
 };
 use baton_core::{
-    analysis::Analysis,
-    id::ServerAddr,
-    recovery::{Phase, Recovery},
-    relocation::{
+    diagnose::analysis::Analysis,
+    failover::recovery::{Phase, Recovery},
+    maintain::relocation::{
         Plan,
-        course::{RelocationRun, RelocationStart},
-        hold::{Earlier, next_number},
+        cooldown::{Earlier, next_number},
         record_name,
+        run::{RelocationRun, RelocationStart},
     },
-    step::{Action, ActionError, PlannedAction},
-    time::Mono,
-    topology::Topology,
+    model::{
+        action::{Action, ActionError, PlannedAction},
+        id::ServerAddr,
+        time::Mono,
+        topology::Topology,
+    },
 };
 
 impl MaintenanceTask for RelocationRun {

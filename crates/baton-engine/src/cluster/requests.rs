@@ -7,11 +7,12 @@ use futures::FutureExt;
 use super::{Cluster, Completion};
 use crate::ports::{ClusterPorts, JournalError};
 use baton_core::{
-    id::ServerAddr,
-    recovery::{Cause, FORCED, SWITCHOVER, Switchover, machine::Machine, record_name},
-    request::{Answer, Request, not_gone},
-    switchover::{self, Checked, SwitchoverOptions},
-    time::Mono,
+    failover::{
+        recovery::{Cause, FORCED, SWITCHOVER, Switchover, machine::Machine, record_name},
+        request::{Answer, Request, not_gone},
+        switchover::{self, Checked, SwitchoverOptions},
+    },
+    model::{id::ServerAddr, time::Mono},
 };
 
 impl<W: ClusterPorts> Cluster<W> {

@@ -7,7 +7,7 @@ use futures::FutureExt;
 
 use super::{Cluster, Completion};
 use crate::ports::{ClusterPorts, JournalError};
-use baton_core::{id::ServerAddr, membership::Membership, snapshot::ServerState, time::Mono};
+use baton_core::model::{id::ServerAddr, membership::Membership, snapshot::ServerState, time::Mono};
 
 /// Backoff after a failed write of the set, in milliseconds.
 const RETRY_MS: u64 = 1000;

@@ -6,13 +6,9 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use super::Cluster;
 use crate::{decide, facts::recorded_primary, ports::ClusterPorts};
 use baton_core::{
-    discovery::{self, FORGET_MS},
-    id::ServerAddr,
-    observation::ProbeResult,
-    pods,
-    recovery::Recovery,
-    snapshot::ServerState,
-    throttle::Past,
+    diagnose::discovery::{self, FORGET_MS},
+    failover::{cooldown::Past, recovery::Recovery},
+    model::{id::ServerAddr, observation::ProbeResult, pods, snapshot::ServerState},
 };
 
 impl<W: ClusterPorts> Cluster<W> {

@@ -4,11 +4,9 @@
 use super::Cluster;
 use crate::ports::ClusterPorts;
 use baton_core::{
-    id::ServerAddr,
-    operation::{Operation, OperationRun, Phase, Report, Task},
-    request::to_move,
-    step::ActionError,
-    time::Mono,
+    failover::request::to_move,
+    maintain::operation::{Operation, OperationRun, Phase, Report, Task},
+    model::{action::ActionError, id::ServerAddr, time::Mono},
 };
 
 /// In-memory state of the moves of switchover targets.

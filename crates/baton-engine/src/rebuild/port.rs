@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use crate::ports::{Clock, JournalError, Leadership, Servers};
 use baton_core::{
-    gtid::GtidSet,
-    id::{Epoch, ServerAddr},
-    membership::Membership,
-    observation::Observation,
-    policy::Policy,
-    rebuild::{CloneProbe, Copying, Plan, Rebuild},
-    status::Quarantined,
-    time::Mono,
+    maintain::rebuild::{CloneProbe, Copying, Plan, Rebuild},
+    model::{
+        gtid::GtidSet,
+        id::{Epoch, ServerAddr},
+        membership::Membership,
+        observation::Observation,
+        policy::Policy,
+        time::Mono,
+    },
+    report::status::Quarantined,
 };
 
 /// The parts of a `MysqlCluster`'s spec and persisted status that rebuilds depend on.

@@ -12,10 +12,9 @@ use futures::{FutureExt, future::join_all};
 use super::{CloneError, Controller, EVALUATE_INTERVAL_MS, Pass, Preconditions, RebuildPort, Spec, StartedClone};
 use crate::ports::JournalError;
 use baton_core::{
-    id::ServerAddr,
-    rebuild::{self, CloneProbe, DecisionInputs, Plan, Rebuild, Refusal},
-    status::Quarantined,
-    time::Mono,
+    maintain::rebuild::{self, CloneProbe, DecisionInputs, Plan, Rebuild, Refusal},
+    model::{id::ServerAddr, time::Mono},
+    report::status::Quarantined,
 };
 
 /// Limit for the exponential backoff between probes for a blocked rebuild. The delay starts at

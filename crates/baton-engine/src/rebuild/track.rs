@@ -5,11 +5,8 @@ use futures::FutureExt;
 
 use super::{CloneError, Controller, Pass, RebuildPort};
 use baton_core::{
-    id::ServerAddr,
-    observation::Observation,
-    rebuild::{CloneProgress, Copying, Rebuild, Refusal, State, clone_progress},
-    step::Action,
-    time::Mono,
+    maintain::rebuild::{CloneProgress, Copying, Rebuild, Refusal, State, clone_progress},
+    model::{action::Action, id::ServerAddr, observation::Observation, time::Mono},
 };
 
 /// Time for which a server must report no running clone before the rebuild counts as not started or as interrupted, in

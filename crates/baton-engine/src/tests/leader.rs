@@ -8,7 +8,7 @@ use std::sync::{
 
 use super::*;
 use crate::ports::Jobs;
-use baton_core::{
+use baton_core::failover::{
     request::Request,
     switchover::{Checked, SwitchoverOptions},
 };
@@ -88,7 +88,7 @@ impl Journal for Leader {
         self.note("read");
         self.check_readable()?;
         let listed = self.unseen.as_ref().filter(|unseen| unseen.phase.finished());
-        let past = listed.map(|last| baton_core::throttle::Past {
+        let past = listed.map(|last| baton_core::failover::cooldown::Past {
             name: last.record.clone(),
             phase: last.phase,
             acknowledged: false,
@@ -223,9 +223,9 @@ async fn failover_is_canceled_if_the_primary_recovers_while_hooks_run() {
 
 /// Returns a history with an unfinished record whose executor lease a Job holds.
 fn held() -> History {
-    let past = baton_core::throttle::Past {
+    let past = baton_core::failover::cooldown::Past {
         name: "shop-2".to_owned(),
-        phase: baton_core::recovery::Phase::Fencing,
+        phase: baton_core::failover::recovery::Phase::Fencing,
         age_ms: 0,
         acknowledged: true,
         made: None,
@@ -284,7 +284,7 @@ fn lose_primary(task: &mut Harness) {
 async fn recovery_missing_from_the_watch_is_resumed_and_no_second_one_starts() {
     for hold in [None, held().hold] {
         let mut unseen = baton_core::testing::record::recovery(2, "other", &addr("p"));
-        unseen.phase = baton_core::recovery::Phase::Fencing;
+        unseen.phase = baton_core::failover::recovery::Phase::Fencing;
         let (mut task, leader) = leader_after(Some(unseen), false, policy(), History::default()).await;
         leader.reads_fail.store(true, Ordering::Relaxed);
         task.inputs.1.send_replace(History { hold, ..held() });
@@ -353,7 +353,7 @@ async fn failover_missed_by_the_watch_still_imposes_the_cooldown() {
 /// Starts a leader whose predecessor died during a failover. Lists are stale and omit that failover's record.
 async fn after_unlisted(deposed_after_read: bool) -> (Harness, Arc<Leader>) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("p"));
-    (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::recovery::Phase::Fencing);
+    (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::failover::recovery::Phase::Fencing);
     let (mut task, leader) = leader_after(Some(unseen), deposed_after_read, policy(), History::default()).await;
     lose_primary(&mut task);
     run_for(&mut task, &leader, "read", 3000).await.expect("all records should be read");
@@ -380,7 +380,7 @@ async fn no_record_is_taken_over_if_leadership_ends_during_the_read() {
 async fn new_leader_begins_a_pending_relocation_again() {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("r2"));
     unseen.record = "shop-relocation-1".to_owned();
-    unseen.part = baton_core::recovery::FailedRole::IntermediatePrimary;
+    unseen.part = baton_core::failover::recovery::FailedRole::IntermediatePrimary;
     let history = History { relocating: Some(unseen.record.clone()), ..History::default() };
     let (mut task, leader) = leader_after(Some(unseen), false, policy(), history).await;
     let begun = run_for(&mut task, &leader, "begin", 2000).await;
@@ -392,7 +392,7 @@ async fn new_leader_begins_a_pending_relocation_again() {
 async fn after_unseen(epoch: Epoch, begun: usize) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("x"));
     unseen.record = "shop-1".to_owned();
-    (unseen.phase, unseen.new_primary) = (baton_core::recovery::Phase::Succeeded, Some(addr("p")));
+    (unseen.phase, unseen.new_primary) = (baton_core::failover::recovery::Phase::Succeeded, Some(addr("p")));
     let mut policy = policy();
     policy.failover.block_ms = 8000;
     let (mut task, leader) = leader_after(Some(unseen), false, policy, History::default()).await;

@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 
 use crate::facts::Facts;
 use baton_core::{
-    id::ServerAddr,
-    readers::{self, ReaderInputs},
-    recovery::{Phase, Recovery},
-    snapshot::Snapshot,
-    status::{Quarantined, Writer},
-    topology::Topology,
+    diagnose::readers::{self, ReaderInputs},
+    failover::recovery::{Phase, Recovery},
+    model::{id::ServerAddr, snapshot::Snapshot, topology::Topology},
+    report::status::{Quarantined, Writer},
 };
 
 /// Returns the phase of the running recovery, and its record if known. The executor may be another process.
@@ -84,14 +82,15 @@ mod tests {
     use super::*;
     use crate::facts::{Desired, History};
     use baton_core::{
-        id::Epoch,
-        observation::FailureKind,
-        recovery::{SWITCHOVER, Timings},
+        failover::{
+            cooldown::Past,
+            recovery::{SWITCHOVER, Timings},
+        },
+        model::{id::Epoch, observation::FailureKind},
         testing::{
             record::recovery,
             snapshot::{Cluster, addr, policy},
         },
-        throttle::Past,
     };
 
     /// Returns the host name of the write target and its `sure` flag, while this process executes `record`.

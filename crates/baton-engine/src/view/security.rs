@@ -1,12 +1,13 @@
 //! Reports how Baton's connections are protected, and which addresses it does not connect to.
 
 use baton_core::{
-    discovery,
-    id::ServerAddr,
-    policy::{Policy, Verification},
-    reason::Reason,
-    snapshot::Snapshot,
-    status::ConditionValue,
+    diagnose::discovery,
+    model::{
+        id::ServerAddr,
+        policy::{Policy, Verification},
+        snapshot::Snapshot,
+    },
+    report::{reason::Reason, status::ConditionValue},
 };
 
 /// Maximum number of addresses listed in one message.
@@ -66,7 +67,7 @@ pub(super) fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &Serv
 mod tests {
     use super::*;
     use baton_core::{
-        observation::Downstream,
+        model::observation::Downstream,
         testing::snapshot::{Cluster, addr, policy},
     };
 

@@ -3,10 +3,9 @@
 use super::*;
 use crate::facts::{Desired, History};
 use baton_core::{
-    analysis::analyse,
-    id::Epoch,
-    observation::FailureKind,
-    readiness,
+    diagnose::analysis::analyse,
+    model::{id::Epoch, observation::FailureKind},
+    report::readiness,
     testing::snapshot::{Cluster, addr, policy, transactions},
 };
 
@@ -125,11 +124,11 @@ fn writable_is_false_until_promotion_even_if_the_old_primary_is_alive() {
         let readiness = readiness::assess(&snapshot, None, &policy, None);
         view(&snapshot, &facts, &Topology::of(&snapshot), &[], readiness).writable
     };
-    record.phase = baton_core::recovery::Phase::Choosing;
+    record.phase = baton_core::failover::recovery::Phase::Choosing;
     assert_eq!(writable(&record).reason, "FailingOver");
     record.message = "blocked: split-brain suspicion".to_owned();
     assert_eq!((writable(&record).value, writable(&record).reason), (Some(false), "Blocked"));
-    (record.phase, record.new_primary) = (baton_core::recovery::Phase::Writable, Some(addr("r1")));
+    (record.phase, record.new_primary) = (baton_core::failover::recovery::Phase::Writable, Some(addr("r1")));
     assert_eq!(writable(&record).message, "primary r1:3306 is read-only");
 }
 

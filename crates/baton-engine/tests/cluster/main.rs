@@ -2,32 +2,36 @@
 //! after a leader change, and that no action outlasts leadership.
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-mod foretold;
-mod left;
 mod pods;
+mod prediction;
 mod repair;
-mod replayed;
+mod stale_watch;
+mod stopped_receivers;
 mod task;
 
 use std::sync::atomic::Ordering;
 
 use baton_core::{
-    id::{ClusterKey, Epoch, ServerAddr},
-    observation::{Commits, FailureKind, Receiver, ThreadError},
-    operation::{self, Operation},
-    policy::Mode,
-    recovery::{Cause, Phase, machine::Machine},
-    request::Request,
-    step::Action,
-    switchover::SwitchoverOptions,
+    failover::{
+        cooldown::Past,
+        recovery::{Cause, Phase, machine::Machine},
+        request::Request,
+        switchover::SwitchoverOptions,
+    },
+    maintain::operation::{self, Operation},
+    model::{
+        action::Action,
+        id::{ClusterKey, Epoch, ServerAddr},
+        observation::{Commits, FailureKind, Receiver, ThreadError},
+        policy::Mode,
+        time::Mono,
+    },
     testing::{
         record::recovery,
         snapshot::{self, addr, policy},
     },
-    throttle::Past,
-    time::Mono,
 };
-use baton_engine::{facts::History, ports::Clock, turns::CONCURRENT_RECOVERIES_MAX};
+use baton_engine::{facts::History, ports::Clock, recovery_limiter::CONCURRENT_RECOVERIES_MAX};
 use tokio::time::{Duration, Instant, sleep};
 
 use task::{SURE_MS, Task};

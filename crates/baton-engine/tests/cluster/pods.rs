@@ -3,13 +3,15 @@
 use std::sync::atomic::Ordering;
 
 use baton_core::{
-    durability::Durability,
-    id::ServerAddr,
-    membership::Membership,
-    observation::FailureKind,
-    policy::{Mode, SemiSync, ServerFacts},
-    recovery::Phase,
-    step::Action,
+    failover::recovery::Phase,
+    model::{
+        action::Action,
+        durability::Durability,
+        id::ServerAddr,
+        membership::Membership,
+        observation::FailureKind,
+        policy::{Mode, SemiSync, ServerFacts},
+    },
     testing::{
         record::recovery,
         snapshot::{self, Server, addr, transactions, uuid},

@@ -3,8 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use baton_core::{
-    observation::{FailureKind, Receiver},
-    step::Action,
+    model::{
+        action::Action,
+        observation::{FailureKind, Receiver},
+    },
     testing::snapshot::{Cluster, addr},
 };
 use baton_engine::facts::History;

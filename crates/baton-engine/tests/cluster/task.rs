@@ -6,22 +6,24 @@ use std::sync::{
 };
 
 use baton_core::{
-    id::{ClusterKey, Epoch, ServerAddr},
-    membership::Membership,
-    observation::{Failure, FailureKind, Observation},
-    recovery::{JobReservation, Recovery},
-    status::ClusterView,
-    step::Action,
+    failover::recovery::{JobReservation, Recovery},
+    model::{
+        action::Action,
+        id::{ClusterKey, Epoch, ServerAddr},
+        membership::Membership,
+        observation::{Failure, FailureKind, Observation},
+        time::Mono,
+    },
+    report::status::ClusterView,
     testing::snapshot::{self, addr, policy},
-    time::Mono,
 };
 use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
+    cluster_state::{ClusterState, StateRequest},
     facts::{Desired, History},
-    picture::{ClusterState, StateRequest},
     ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
-    turns::{RecoveryLimiter, RecoveryPermit},
-    watching::ClusterProbeSchedule,
+    probe_schedule::ClusterProbeSchedule,
+    recovery_limiter::{RecoveryLimiter, RecoveryPermit},
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -125,7 +127,7 @@ impl Journal for World {
 pub struct Task {
     pub world: Arc<World>,
     pub servers: snapshot::Cluster,
-    pub looks: mpsc::Sender<(ServerAddr, baton_core::observation::ProbeResult)>,
+    pub looks: mpsc::Sender<(ServerAddr, baton_core::model::observation::ProbeResult)>,
     pub history: watch::Sender<History>,
     pub desired: watch::Sender<Desired>,
     pub view: watch::Receiver<Option<ClusterView>>,

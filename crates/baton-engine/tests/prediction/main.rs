@@ -22,13 +22,15 @@ mod records;
 mod servers;
 
 use baton_core::{
-    id::Epoch,
-    policy::{Policy, PromotionRule},
-    prognosis::{FailurePrediction, PredictedAction},
-    recovery::Phase,
-    snapshot::Snapshot,
+    failover::recovery::Phase,
+    model::{
+        id::Epoch,
+        policy::{Policy, PromotionRule},
+        snapshot::Snapshot,
+    },
+    report::prediction::{FailurePrediction, PredictedAction},
 };
-use baton_engine::{facts::History, foresee, picture::ClusterState};
+use baton_engine::{cluster_state::ClusterState, facts::History, what_if};
 use proptest::prelude::*;
 
 use fleet::{Server, World, addr, policy};
@@ -80,10 +82,10 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
 /// Returns the prediction for the primary's death, and whether the status reports the cluster as ready for a failover.
 fn predict(snapshot: Snapshot, policy: &Policy) -> (FailurePrediction, bool) {
     let history = History::default();
-    let view = foresee::decide_without_requests(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
+    let view = what_if::decide_without_requests(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
     let ready = view.readiness.ready;
     let picture = ClusterState::new(snapshot, policy.clone(), history, Some(view));
-    (foresee::predict_failure(&picture, &addr(0)).unwrap(), ready)
+    (what_if::predict_failure(&picture, &addr(0)).unwrap(), ready)
 }
 
 proptest! {

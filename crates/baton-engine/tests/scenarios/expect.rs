@@ -1,12 +1,10 @@
 //! Compares Baton's analyses with a scenario's expectations, and prints both if they differ.
 
 use baton_core::{
-    analysis::{Act, Analysis, Evidence, analyse},
-    id::Epoch,
-    policy::Policy,
-    snapshot::Snapshot,
+    diagnose::analysis::{Act, Analysis, Evidence, analyse},
+    model::{id::Epoch, policy::Policy, snapshot::Snapshot},
 };
-use baton_engine::{decide::Next, facts::History, foresee::decide_without_requests};
+use baton_engine::{decide::Next, facts::History, what_if::decide_without_requests};
 
 use crate::{
     notation::{Line, Scenario},

@@ -5,12 +5,12 @@
 mod expect;
 mod notation;
 mod properties;
-mod shape;
+mod topology;
 mod world;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use baton_core::analysis::Code;
+use baton_core::diagnose::analysis::Code;
 use notation::Scenario;
 
 fn scenarios() -> Vec<Scenario> {

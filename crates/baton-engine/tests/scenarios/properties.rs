@@ -1,9 +1,11 @@
 //! Property tests of the failure analysis, on clusters in random states that are probed at random times.
 
 use baton_core::{
-    analysis::{Act, analyse},
-    observation::{FailureKind, Receiver, ThreadError},
-    snapshot::{Reach, Snapshot},
+    diagnose::analysis::{Act, analyse},
+    model::{
+        observation::{FailureKind, Receiver, ThreadError},
+        snapshot::{Reach, Snapshot},
+    },
     testing::snapshot::{Cluster, addr, policy},
 };
 use proptest::prelude::*;

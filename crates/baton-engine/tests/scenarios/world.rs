@@ -1,16 +1,18 @@
 //! Runs a scenario: builds its servers, applies its events, and returns the resulting snapshot.
 
 use baton_core::{
-    gtid::GtidSet,
-    observation::{
-        BinlogFormat, Channel, Commits, EventName, Facts, Failure, FailureKind, FilterKind, GtidMode, Lock, Login,
-        Receiver, SemiSyncSource, ThreadError,
+    model::{
+        gtid::GtidSet,
+        observation::{
+            BinlogFormat, Channel, Commits, EventName, Facts, Failure, FailureKind, FilterKind, GtidMode, Lock, Login,
+            Receiver, SemiSyncSource, ThreadError,
+        },
+        policy::{Detection, Mode, Policy, Tier},
+        snapshot::Snapshot,
+        time::Mono,
+        version::Version,
     },
-    policy::{Detection, Mode, Policy, Tier},
-    snapshot::Snapshot,
     testing::snapshot::{Cluster, Server, addr, policy, uuid},
-    time::Mono,
-    version::Version,
 };
 
 use crate::notation::Scenario;

@@ -5,13 +5,15 @@
 use std::sync::Arc;
 
 use baton_core::{
-    gtid::GtidSet,
-    id::{Epoch, ServerAddr},
-    observation::{Channel, Failure, FailureKind, Observation, Receiver},
+    model::{
+        action::Action,
+        gtid::GtidSet,
+        id::{Epoch, ServerAddr},
+        observation::{Channel, Failure, FailureKind, Observation, Receiver},
+        snapshot::scope::Scope,
+        time::Mono,
+    },
     rules::{Rule, holds},
-    snapshot::scope::Scope,
-    step::Action,
-    time::Mono,
 };
 use baton_engine::ports::{ActionError, Servers};
 use tokio::{

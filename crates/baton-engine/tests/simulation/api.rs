@@ -11,15 +11,19 @@ use std::{
 
 use baton_core::{
     election::{Claim, Input, Record as Lease, Timing, Version},
-    id::{Epoch, ServerAddr},
-    membership::Membership,
-    recovery::{FailedRole, JobReservation, Phase, Recovery},
-    relocation::hold::Earlier,
-    request::Request,
+    failover::{
+        cooldown::Past,
+        recovery::{FailedRole, JobReservation, Phase, Recovery},
+        request::Request,
+        switchover::{Checked, SwitchoverOptions},
+    },
+    maintain::relocation::cooldown::Earlier,
+    model::{
+        id::{Epoch, ServerAddr},
+        membership::Membership,
+        snapshot::workload::Recorded,
+    },
     rules::{Rule, holds},
-    snapshot::workload::Recorded,
-    switchover::{Checked, SwitchoverOptions},
-    throttle::Past,
 };
 use baton_engine::{facts::History, ports::JournalError};
 

@@ -6,19 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_core::{
-    id::{Epoch, ServerAddr},
-    policy::{Mode, Policy, ServerFacts},
-    recovery::Recovery,
+    failover::recovery::Recovery,
+    model::{
+        id::{Epoch, ServerAddr},
+        policy::{Mode, Policy, ServerFacts},
+    },
 };
 
 use super::{
-    aimed::use_recommended_config,
     faults::{Fault, Kind, Target, When},
     fleet::Fleet,
     random::Random,
     scenario::{WARM_MS, at, target, time},
     server::{Power, Server, addr_of, index_of, life_of},
     sim::State,
+    targeted::use_recommended_config,
 };
 
 /// Maximum number of addresses that one server gets. After that, only its container restarts.

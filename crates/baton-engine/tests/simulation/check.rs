@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use baton_core::{
-    id::ServerAddr,
-    observation::Receiver,
-    recovery::{FailedRole, Phase, Recovery},
-    status::ClusterView,
+    failover::recovery::{FailedRole, Phase, Recovery},
+    model::{id::ServerAddr, observation::Receiver},
+    report::status::ClusterView,
 };
 
 use super::{

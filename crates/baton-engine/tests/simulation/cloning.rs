@@ -6,10 +6,9 @@
 //! a rebuilt server never reuses the GTIDs that it discarded, because the checks identify transactions by GTID.
 
 use baton_core::{
-    gtid::GtidSet,
-    observation::Receiver,
-    rebuild::{Copying, Facts, Plan},
-    recovery::{FailedRole, Recovery},
+    failover::recovery::{FailedRole, Recovery},
+    maintain::rebuild::{Copying, Facts, Plan},
+    model::{gtid::GtidSet, observation::Receiver},
     rules::{Rule, holds},
 };
 

@@ -1,7 +1,7 @@
 //! Simulated actions in which the operator commits a transaction, and their related steps. They mirror
 //! `crates/baton-mysql/src/execute`.
 
-use baton_core::{
+use baton_core::model::{
     id::{Epoch, ServerAddr},
     observation::{Channel, FailureKind, Receiver},
     time::Mono,

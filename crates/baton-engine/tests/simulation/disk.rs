@@ -3,7 +3,7 @@
 //!
 //! `tests/mysql/stall.rs` checks how probes and fencing behave on a real server with a stalled disk.
 
-use baton_core::observation::{Commits, Receiver};
+use baton_core::model::observation::{Commits, Receiver};
 
 use super::{
     fleet::{Event, Fleet},
@@ -12,7 +12,7 @@ use super::{
     statements::Statement,
 };
 
-/// Time after which a probe counts a commit as waiting, in milliseconds. See `crates/baton-mysql/src/dialect/look.rs`.
+/// Time after which a probe counts a commit as waiting, in milliseconds. See `crates/baton-mysql/src/dialect/probe.rs`.
 const LONG_MS: u64 = 1000;
 /// Time after which a process that aborted on a stalled disk restarts, in milliseconds.
 const DOWN_MS: u64 = 1000;

@@ -14,9 +14,11 @@
 use std::collections::BTreeMap;
 
 use baton_core::{
-    id::{Epoch, ServerAddr},
-    observation::Receiver,
-    recovery::FailedRole,
+    failover::recovery::FailedRole,
+    model::{
+        id::{Epoch, ServerAddr},
+        observation::Receiver,
+    },
 };
 
 use super::{

@@ -1,6 +1,6 @@
 //! An outside feed: a channel of the primary from a server of another cluster, whose transactions have a foreign UUID.
 
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{Observation, Receiver},

@@ -1,6 +1,6 @@
 //! The statements that an operator sends for an outside feed. They mirror `crates/baton-mysql/src/execute/workload.rs`.
 
-use baton_core::{id::ServerAddr, observation::Observation, snapshot::workload::feed};
+use baton_core::model::{id::ServerAddr, observation::Observation, snapshot::workload::feed};
 
 use super::{
     actions::{Failed, RunningAction},

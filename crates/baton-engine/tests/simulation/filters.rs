@@ -1,6 +1,6 @@
 //! Replication filters. A server with an extra filter records the GTIDs of client writes without their rows.
 
-use baton_core::{gtid::GtidSet, observation::Observation};
+use baton_core::model::{gtid::GtidSet, observation::Observation};
 
 use super::{fleet::Fleet, server::Server};
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use baton_core::{gtid::GtidSet, id::Epoch, observation::Receiver};
+use baton_core::model::{gtid::GtidSet, id::Epoch, observation::Receiver};
 
 use super::{
     coverage::Coverage,

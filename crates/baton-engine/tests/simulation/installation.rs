@@ -1,18 +1,18 @@
 //! Generates the set-ups of real installations: an outside feed, binlog readers, filters and MariaDB.
 
-use baton_core::{
+use baton_core::model::{
     observation::{FilterKind, Filters},
     policy::Policy,
 };
 
 use super::{
-    aimed::use_recommended_config,
     faults::{Direction, Fault, Kind, Target, When},
     feed::{self, Feed},
     fleet::{Event, Fleet},
-    promise::OUTAGE_MS,
     random::Random,
+    readiness::OUTAGE_MS,
     scenario::{WARM_MS, time},
+    targeted::use_recommended_config,
 };
 
 /// Adds a set-up to a scenario. Returns whether the only fault is a long outage of the primary.

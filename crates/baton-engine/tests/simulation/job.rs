@@ -3,11 +3,15 @@
 
 use std::sync::{Arc, Mutex};
 
-use baton_core::{claim::ExecutorLease, election::Timing, policy::Policy, recovery::Recovery};
+use baton_core::{
+    election::Timing,
+    failover::{executor_lease::ExecutorLease, recovery::Recovery},
+    model::policy::Policy,
+};
 use baton_engine::{
-    carry::JobExecutor,
+    job_executor::JobExecutor,
     ports::{Clock, Journal, JournalError},
-    watching::ClusterProbeSchedule,
+    probe_schedule::ClusterProbeSchedule,
 };
 use tokio::{
     sync::{Notify, mpsc, watch},

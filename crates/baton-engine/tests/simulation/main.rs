@@ -21,9 +21,8 @@ mod rebuild_tests;
 #[path = "world.rs"]
 mod world;
 
-use baton_core::gtid::GtidSet;
+use baton_core::model::gtid::GtidSet;
 use world::{
-    aimed::LATER_FROM,
     coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT},
     run::{self, run},
     scenario::{
@@ -33,6 +32,7 @@ use world::{
     sim::State,
     statements::{Response, Statement},
     sweep,
+    targeted::LATER_FROM,
 };
 
 #[global_allocator]

@@ -2,10 +2,10 @@
 //!
 //! Each server writes in a GTID domain of its own. Fencing is simulated with MySQL's statements.
 
-use baton_core::{
+use baton_core::model::{
+    action::Action,
     gtid::GtidSet,
     observation::{Observation, Receiver},
-    step::Action,
     version::Version,
 };
 

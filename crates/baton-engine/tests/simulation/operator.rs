@@ -12,16 +12,14 @@ use std::{
 
 use baton_core::{
     election::{Effect, Election, Input, Timing},
-    id::ClusterKey,
-    policy::Policy,
-    status::ClusterView,
-    time::Mono,
+    model::{id::ClusterKey, policy::Policy, time::Mono},
+    report::status::ClusterView,
 };
 use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
     facts::{Desired, History},
+    probe_schedule::ClusterProbeSchedule,
     rebuild,
-    watching::ClusterProbeSchedule,
 };
 use futures::FutureExt;
 use tokio::{

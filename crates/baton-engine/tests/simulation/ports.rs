@@ -6,14 +6,18 @@ use std::{
 };
 
 use baton_core::{
-    id::ServerAddr,
-    membership::Membership,
-    recovery::{FailedRole, JobReservation, Phase, Recovery},
-    request::Request,
-    snapshot::{scope::Scope, workload::Recorded},
-    status::{ClusterView, Role},
-    switchover::Checked,
-    time::Mono,
+    failover::{
+        recovery::{FailedRole, JobReservation, Phase, Recovery},
+        request::Request,
+        switchover::Checked,
+    },
+    model::{
+        id::ServerAddr,
+        membership::Membership,
+        snapshot::{scope::Scope, workload::Recorded},
+        time::Mono,
+    },
+    report::status::{ClusterView, Role},
 };
 use baton_engine::{
     facts::History,

@@ -3,13 +3,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use baton_core::{
+use baton_core::model::{
     id::ServerAddr,
     observation::{Commits, Failure, FailureKind, Observation, ProbeResult},
     policy::Policy,
     time::Mono,
 };
-use baton_engine::watching::ClusterProbeSchedule;
+use baton_engine::probe_schedule::ClusterProbeSchedule;
 use tokio::sync::{mpsc, watch};
 
 use super::{

@@ -1,13 +1,12 @@
 //! `status.quarantined`, `status.rebuilt` and the export Jobs on the simulated API server. The writes mirror
-//! `src/k8s/records/rebuild.rs` and `src/k8s/controller/status/quarantine.rs`.
+//! `src/controllers/failover/records/rebuild.rs` and `src/controllers/cluster/status/quarantine.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_core::{
-    gtid::GtidSet,
-    id::ServerAddr,
-    rebuild::{Rebuild, State},
-    status::{Acknowledged, ClusterView, Quarantined},
+    maintain::rebuild::{Rebuild, State},
+    model::{gtid::GtidSet, id::ServerAddr},
+    report::status::{Acknowledged, ClusterView, Quarantined},
 };
 use baton_engine::{ports::JournalError, rebuild::Preconditions};
 

@@ -1,9 +1,11 @@
 //! Binlog readers, such as CDC tools. The primary lists their connections like replicas, but their hosts run no server.
 
 use baton_core::{
-    id::ServerAddr,
-    observation::{Downstream, FailureKind},
-    status::ClusterView,
+    model::{
+        id::ServerAddr,
+        observation::{Downstream, FailureKind},
+    },
+    report::status::ClusterView,
 };
 
 use super::{fleet::Fleet, sim::State};

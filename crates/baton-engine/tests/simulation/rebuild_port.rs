@@ -1,15 +1,12 @@
 //! The rebuild port of a simulated operator, and the tasks that surround the engine's rebuild task. They mirror
-//! `src/app/cluster/rebuild.rs`, `src/app/cluster/exports.rs` and `crates/baton-mysql/src/clone.rs`.
+//! `src/controllers/quarantine/rebuild.rs`, `src/controllers/quarantine/exports.rs` and `crates/baton-mysql/src/clone.rs`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use baton_core::{
-    gtid::GtidSet,
-    id::ServerAddr,
-    observation::Observation,
-    rebuild::{CloneProbe, Copying, Plan, Rebuild},
-    status::{ClusterView, Quarantined},
-    time::Mono,
+    maintain::rebuild::{CloneProbe, Copying, Plan, Rebuild},
+    model::{gtid::GtidSet, id::ServerAddr, observation::Observation, time::Mono},
+    report::status::{ClusterView, Quarantined},
 };
 use baton_engine::{
     facts::Desired,

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use baton_core::{id::Epoch, membership::Membership, rebuild::State as RebuildState};
+use baton_core::{
+    maintain::rebuild::State as RebuildState,
+    model::{id::Epoch, membership::Membership},
+};
 
 use super::world::{
     faults::When,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use baton_core::{gtid::GtidSet, policy::Policy};
+use baton_core::model::{gtid::GtidSet, policy::Policy};
 
 use super::{
     changed::remove_other_faults,

@@ -1,6 +1,6 @@
 //! Simulated replication: receivers that connect, receive and time out, semi-sync ACKs, and appliers.
 
-use baton_core::{gtid::GtidSet, observation::Receiver};
+use baton_core::model::{gtid::GtidSet, observation::Receiver};
 
 use super::{
     fleet::{CONNECT_RETRY_MS, Event, Fleet, NET_TIMEOUT_MS},

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baton_core::{analysis::Code, recovery::Phase};
+use baton_core::{diagnose::analysis::Code, failover::recovery::Phase};
 use tokio::runtime::Builder;
 
 use super::{

@@ -1,20 +1,20 @@
 //! Generates a scenario from a seed: a cluster, its configuration, and a schedule of faults.
 
-use baton_core::policy::{Detection, Failover, Mode, Policy, PromotionRule, SemiSync, Tier};
+use baton_core::model::policy::{Detection, Failover, Mode, Policy, PromotionRule, SemiSync, Tier};
 
 use super::{
-    aimed::Aim,
     api::Api,
     changed::Changes,
     faults::{Direction, Fault, Faults, Kind, Target, When},
     fleet::{Event, Fleet},
     installation,
-    promise::OUTAGE_MS,
     random::Random,
+    readiness::OUTAGE_MS,
     rebuilds::{self, Rebuilds},
     server::{Config, Server, addr},
     sim::{OperatorState, START_MS, State},
     statements::following,
+    targeted::Aim,
 };
 
 /// First seed with additional kinds of faults. Each feature starts at its own seed, so that lower seeds keep

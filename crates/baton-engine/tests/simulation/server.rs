@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
     observation::{

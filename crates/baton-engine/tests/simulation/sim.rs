@@ -11,9 +11,9 @@ use std::{
 };
 
 use baton_core::{
-    policy::Policy,
+    model::policy::Policy,
+    report::status::ClusterView,
     rules::{Rule, holds},
-    status::ClusterView,
 };
 use tokio::{
     sync::{Notify, oneshot},
@@ -27,8 +27,8 @@ use super::{
     faults::Faults,
     fleet::{Event, Fleet},
     operator::{Gate, Process},
-    promise::ReadinessClaim,
     random::Random,
+    readiness::ReadinessClaim,
     rebuilds::Rebuilds,
     server::Power,
     statements::{Response, Statement},

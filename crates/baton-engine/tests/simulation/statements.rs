@@ -4,10 +4,12 @@
 //! Each statement is one step, so an action with several statements can be interrupted between them.
 
 use baton_core::{
-    gtid::GtidSet,
-    id::Epoch,
-    observation::{Downstream, Observation, Receiver},
-    rebuild::{Copying, Facts},
+    maintain::rebuild::{Copying, Facts},
+    model::{
+        gtid::GtidSet,
+        id::Epoch,
+        observation::{Downstream, Observation, Receiver},
+    },
     rules::{Rule, holds},
 };
 
@@ -24,7 +26,7 @@ const LOCK_WAIT_MS: u64 = 3000;
 /// Lock wait timeout for making a healthy primary read-only in a switchover, in milliseconds.
 const BLOCK_WAIT_MS: u64 = 1000;
 /// Time for which fencing waits for stalled commits, in milliseconds. See
-/// `crates/baton-mysql/src/execute/reign/fence.rs`.
+/// `crates/baton-mysql/src/execute/promotion/fence.rs`.
 const FENCE_WAIT_MS: u64 = 400;
 
 #[derive(Debug, Clone)]

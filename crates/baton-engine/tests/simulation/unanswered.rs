@@ -2,7 +2,7 @@
 //! outcome must not change. A client that found its write on the primary must not lose it later. A client that found it
 //! missing and retried must not see it appear later.
 
-use baton_core::gtid::GtidSet;
+use baton_core::model::gtid::GtidSet;
 
 use super::{fleet::Fleet, sim::State};
 

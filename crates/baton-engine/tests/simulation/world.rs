@@ -1,7 +1,7 @@
 //! Root module of the simulation. In its files, `super` refers to this module.
 
+pub mod action_checks;
 pub mod actions;
-pub mod aimed;
 pub mod api;
 pub mod changed;
 pub mod check;
@@ -14,17 +14,17 @@ pub mod feed;
 pub mod feed_actions;
 pub mod filters;
 pub mod fleet;
+pub mod inject;
 pub mod installation;
 pub mod job;
-pub mod judge;
 pub mod mariadb;
 pub mod operator;
 pub mod ports;
 pub mod probes;
-pub mod promise;
 pub mod quarantine;
 pub mod random;
 pub mod readers;
+pub mod readiness;
 pub mod rebuild_port;
 pub mod rebuilds;
 pub mod replication;
@@ -33,7 +33,7 @@ pub mod scenario;
 pub mod server;
 pub mod sim;
 pub mod statements;
-pub mod strike;
 pub mod sweep;
+pub mod targeted;
 pub mod unanswered;
 pub mod writers;

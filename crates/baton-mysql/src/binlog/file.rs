@@ -8,7 +8,7 @@ use mysql_async::binlog::{
 };
 
 use super::{MAGIC, TransactionFilter, kind};
-use baton_core::gtid::GtidSet;
+use baton_core::model::gtid::GtidSet;
 
 /// Offset of the event's length in its header.
 const LENGTH_AT: usize = 9;

@@ -1,7 +1,7 @@
 //! Statements that start, stop and reconfigure replication, in the syntax of each server version.
 
 use super::{account_name, identifier, quote, replica, seconds};
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{FilterKind, Filters},

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 
 use super::quote;
 use baton_core::{
-    gtid::GtidSet,
-    id::ServerAddr,
+    model::{gtid::GtidSet, id::ServerAddr, version::Version},
     rules::{Rule, holds},
-    version::Version,
 };
 
 /// Selects the global settings that must be equal on the donor and the recipient.
@@ -86,7 +84,7 @@ pub struct CloneParams<'a> {
 /// Builds the statements that discard the recipient's data and start the clone. They must be sent as one batch.
 ///
 /// The first statement fails unless all conditions hold on the server, including a deadline on the server's own clock
-/// (as in [`super::reign::unfence`]). The server skips the rest of a batch after an error, so a server that has changed
+/// (as in [`super::promotion::unfence`]). The server skips the rest of a batch after an error, so a server that has changed
 /// since the decision is left untouched.
 ///
 /// The statement before `CLONE INSTANCE` checks the conditions again, because administrators can write once

@@ -1,7 +1,7 @@
 //! Statements that skip or inject transactions, reset GTIDs, and purge or flush binary logs.
 
 use super::quote;
-use baton_core::{gtid::GtidSet, version::Version};
+use baton_core::model::{gtid::GtidSet, version::Version};
 
 /// Builds the query for the GTID of the transaction at which the applier failed. Workers with error 3030 are excluded,
 /// because they only stopped as a result of another worker's failure.

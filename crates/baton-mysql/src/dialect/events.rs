@@ -1,7 +1,7 @@
 //! Statements that read and change the status of scheduled events.
 
 use super::{account_name, identifier, quote, switch};
-use baton_core::observation::EventName;
+use baton_core::model::observation::EventName;
 
 /// Lists the events of the schemas on which the account has the `EVENT` privilege.
 pub(crate) const LIST: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \

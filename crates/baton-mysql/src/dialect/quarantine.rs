@@ -1,7 +1,7 @@
 //! Builds the commands with which a user inspects and saves the errant transactions of a quarantined server, and then
 //! rebuilds it. The commands match the server's version.
 
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
     version::{Flavor, Version},

@@ -1,7 +1,7 @@
 //! Statements that configure semi-sync, for both the source/replica and the master/slave plugins.
 
 use super::{SemiSyncNaming, quote, switch};
-use baton_core::version::{Flavor, Version};
+use baton_core::model::version::{Flavor, Version};
 
 /// Largest semi-sync timeout that the servers accept, in milliseconds. It is effectively infinite.
 const TIMEOUT_MS: u64 = u64::MAX;

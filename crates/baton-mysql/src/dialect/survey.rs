@@ -1,7 +1,7 @@
 //! Statements that read a server's configuration, and those of the owner lock.
 
 use super::quote;
-use baton_core::version::Version;
+use baton_core::model::version::Version;
 
 /// Reads the global variables for TLS, the event scheduler, skipped errors and replication filters. A server omits
 /// those that it does not have.

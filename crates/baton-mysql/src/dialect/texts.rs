@@ -3,11 +3,11 @@
 use super::{
     MARK, SemiSyncNaming, canary,
     change::{self, ChannelTls, Repoint},
-    deadline_guard,
-    look::{ProbeRequest, probe_sql},
-    prepare, reign, semi_sync,
+    deadline_guard, prepare,
+    probe::{ProbeRequest, probe_sql},
+    promotion, semi_sync,
 };
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
     version::{Flavor, Version},
@@ -99,15 +99,15 @@ fn promotion(version: Version) -> Vec<(&'static str, String)> {
         ("semi-sync that lasts", semi_sync::lossless(naming).join("; ")),
         ("semi-sync without replicas", semi_sync::wait_without_replicas(naming)),
         ("semi-sync plugins", [semi_sync::load_source(naming), semi_sync::load_replica(naming)].join("; ")),
-        ("offline", reign::offline(version, true).unwrap_or_else(|| "-".to_owned())),
-        ("read only", reign::read_only(version)),
-        ("administrators only", reign::administrators_only(version).to_owned()),
-        ("claimants", format!("{}; {}", reign::mark(Epoch(7)), reign::epoch_sessions(version))),
-        ("note the deadline", format!("{}; {}", reign::MARK_NOW, reign::set_deadline(1250))),
-        ("unfence", reign::unfence(version)),
+        ("offline", promotion::offline(version, true).unwrap_or_else(|| "-".to_owned())),
+        ("read only", promotion::read_only(version)),
+        ("administrators only", promotion::administrators_only(version).to_owned()),
+        ("claimants", format!("{}; {}", promotion::mark(Epoch(7)), promotion::epoch_sessions(version))),
+        ("note the deadline", format!("{}; {}", promotion::MARK_NOW, promotion::set_deadline(1250))),
+        ("unfence", promotion::unfence(version)),
         ("whether clients may write", canary::WRITABLE.to_owned()),
         ("an empty commit", semi_sync::empty_commit(version).unwrap_or("-").to_owned()),
-        ("write the epoch", reign::epoch_write(Epoch(7), "uu'id", Some(&old))),
+        ("write the epoch", promotion::epoch_write(Epoch(7), "uu'id", Some(&old))),
     ]
 }
 

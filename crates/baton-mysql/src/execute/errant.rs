@@ -6,9 +6,9 @@ use super::{
         dialect::{binlog, change::Threads, errant},
         rows::Named,
     },
-    work::{ActionContext, Failed},
+    context::{ActionContext, Failed},
 };
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     observation::{Channel, GtidMode, Observation},
 };

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::super::{
-    account, definition::Definition, login::LoginTest, look::CheckResults, options::Account, survey::Survey,
+    account, definition::Definition, login::LoginTest, options::Account, probe::CheckResults, survey::Survey,
 };
-use baton_core::{id::ServerAddr, snapshot::scope::Scope};
+use baton_core::model::{id::ServerAddr, snapshot::scope::Scope};
 
 /// Maximum number of cached channel definitions.
 const DEFINITIONS_MAX: usize = 4096;

@@ -12,10 +12,10 @@ use super::{
         dialect::change::{self, Threads},
         rows::Named,
     },
+    context::{ActionContext, Failed},
     remaining_ms,
-    work::{ActionContext, Failed},
 };
-use baton_core::observation::{Channel, Observation, Receiver};
+use baton_core::model::observation::{Channel, Observation, Receiver};
 
 /// Number of checks, and the pause between them, for an applier that holds a partial transaction.
 const PARTIAL_CHECKS: u32 = 30;

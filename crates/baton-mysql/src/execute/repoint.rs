@@ -13,10 +13,10 @@ use super::{
         options::{Account, Tls, TlsMode},
         rows::Named,
     },
+    context::{ActionContext, Failed},
     remaining_ms,
-    work::{ActionContext, Failed},
 };
-use baton_core::{
+use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{Channel, Observation},
@@ -170,7 +170,7 @@ impl ActionContext<'_> {
 
     /// The TLS options of a channel, and its source as it is configured.
     async fn existing_tls(&mut self, channel: &str) -> Result<(ChannelTls, Option<ServerAddr>), Failed> {
-        let rows = self.query("SHOW REPLICA STATUS", &dialect::look::channels(self.version())).await?;
+        let rows = self.query("SHOW REPLICA STATUS", &dialect::probe::channels(self.version())).await?;
         let row = rows.iter().find(|row| definition::name(row) == channel);
         let row = row.ok_or_else(|| {
             Failed::Precondition(format!(

@@ -6,14 +6,14 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     super::{
-        dialect::{SemiSyncNaming, look::PROCESSES, reign, semi_sync},
-        look::processes::Process,
+        dialect::{SemiSyncNaming, probe::PROCESSES, promotion, semi_sync},
+        probe::processes::Process,
         session::Session,
     },
+    context::{ActionContext, Failed},
     remaining_ms,
-    work::{ActionContext, Failed},
 };
-use baton_core::observation::{Observation, Receiver};
+use baton_core::model::observation::{Observation, Receiver};
 
 /// Timeout and polling interval of the wait for a receiver to connect.
 const CONNECT_WAIT: Duration = Duration::from_millis(1000);
@@ -150,14 +150,14 @@ impl ActionContext<'_> {
         let texts: Vec<_> = source.into_iter().chain(replica).collect();
         let was_super_read_only = observed.settings.super_read_only && !texts.is_empty();
         if was_super_read_only {
-            self.execute("SET GLOBAL super_read_only = OFF", reign::administrators_only(self.version())).await?;
+            self.execute("SET GLOBAL super_read_only = OFF", promotion::administrators_only(self.version())).await?;
         }
         let mut loaded = Ok(());
         for text in texts {
             loaded = loaded.and(self.execute("INSTALL PLUGIN for semi-sync", &text).await);
         }
         if was_super_read_only {
-            self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(self.version())).await?;
+            self.execute("making the server read-only", &promotion::read_only(self.version())).await?;
         }
         loaded
     }

@@ -8,9 +8,9 @@ use super::{
         login,
         options::Account,
     },
-    work::{ActionContext, Failed},
+    context::{ActionContext, Failed},
 };
-use baton_core::observation::{Channel, Receiver};
+use baton_core::model::observation::{Channel, Receiver};
 
 impl ActionContext<'_> {
     /// The statement that stops threads of this cluster's channels.

@@ -10,17 +10,18 @@ use super::{
         definition::Definition,
         dialect::{
             change::{self, Repoint, Threads},
-            events::{self as event_sql, Status},
-            reign,
+            events as event_sql,
+            events::Status,
+            promotion,
         },
         events,
         options::Account,
         session::Session,
     },
+    context::{ActionContext, Failed},
     remaining_ms,
-    work::{ActionContext, Failed},
 };
-use baton_core::{
+use baton_core::model::{
     id::ServerAddr,
     observation::{Channel, EventName, Events, Observation},
     snapshot::workload::feed,
@@ -193,9 +194,9 @@ impl ActionContext<'_> {
         if observed.setup.events.scheduler {
             self.execute("SET GLOBAL event_scheduler = OFF", &event_sql::scheduler(false)).await?;
         }
-        self.execute("SET GLOBAL super_read_only = OFF", reign::administrators_only(version)).await?;
+        self.execute("SET GLOBAL super_read_only = OFF", promotion::administrators_only(version)).await?;
         let altered = self.alter_events(Status::Enabled, &changes, until).await;
-        self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(version)).await?;
+        self.execute("making the server read-only", &promotion::read_only(version)).await?;
         altered
     }
 

@@ -20,14 +20,14 @@ use super::{
         error::SessionError,
         login::{self, LoginTest},
         options::{Account, Options},
-        rights,
+        privileges,
         rows::Named,
         session::Session,
         survey::{self, Survey},
     },
-    side::Checker,
+    checker::Checker,
 };
-use baton_core::observation::{FailureKind, Filters};
+use baton_core::model::observation::{FailureKind, Filters};
 
 /// Interval between checks of the owner lock.
 const ROUND: Duration = Duration::from_secs(1);
@@ -175,7 +175,7 @@ impl Surveyor {
         self.retries = retries;
         checker.update(|checks| {
             checks.trials = self.retries.iter().map(|(trial, ..)| trial.clone()).collect();
-            checks.checkup.lacks = rights::missing(session.version, &survey.privileges);
+            checks.checkup.lacks = privileges::missing(session.version, &survey.privileges);
             checks.host_len = checker.addr.host().len();
             checks.certificate_name = options.tls.names.get(&checker.addr).cloned();
             checks.secret_account = options.replication.is_some();

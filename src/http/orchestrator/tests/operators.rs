@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    core::time::Mono,
+    core::model::time::Mono,
     http::orchestrator::timestamps::Timestamps,
     testing::snapshot::{addr, transactions},
 };

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    core::{
+    core::model::{
         observation::BinlogFormat,
         policy::{Policy, PromotionRule, Within},
         version::Version,

@@ -5,7 +5,7 @@
 
 use baton_core::{
     election::{Call, Claim, Effect, Input, Lost, Outcome, Record, Stage, Version},
-    time::Mono,
+    model::time::Mono,
 };
 
 use super::world::{Connection, Contender, Mutation, NOW, Setup, World};

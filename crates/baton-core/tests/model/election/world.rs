@@ -12,7 +12,7 @@
 use super::canonical::{canonicalize, names};
 use baton_core::{
     election::{Call, Effect, Election, Input, Outcome, Record, Seen, Stage, Timing, Version},
-    time::Mono,
+    model::time::Mono,
 };
 
 /// Constant reading of every clock, in milliseconds. It exceeds every lease duration in these models.

@@ -1,8 +1,8 @@
-//! Model of the API server, with the semantics of src/k8s/records.rs. It stores the records (writable only by their
+//! Model of the API server, with the semantics of src/controllers/failover/records.rs. It stores the records (writable only by their
 //! executor), the epoch (acquired by compare-and-swap), and the routing target.
 
 use baton_core::{
-    recovery::Phase,
+    failover::recovery::Phase,
     rules::{Rule, holds},
 };
 

@@ -8,14 +8,11 @@ use std::{
 };
 
 use baton_core::{
-    id::Epoch,
-    policy::Policy,
-    recovery::{
+    failover::recovery::{
         Cause, Phase, Recovery,
         machine::{Effect, Event, Gate, Machine},
     },
-    snapshot::Snapshot,
-    time::Mono,
+    model::{id::Epoch, policy::Policy, snapshot::Snapshot, time::Mono},
 };
 
 use super::{

@@ -1,15 +1,17 @@
 //! Conversions between the model's compact types and the events and effects of the production state machine.
 
 use baton_core::{
-    gtid::GtidSet,
-    id::{Epoch, ServerAddr},
-    observation::{Failure, FailureKind, Observation},
-    recovery::{
+    failover::recovery::{
         Stored,
         machine::{Effect, Event},
     },
-    step::{Action, ActionError},
-    time::Mono,
+    model::{
+        action::{Action, ActionError},
+        gtid::GtidSet,
+        id::{Epoch, ServerAddr},
+        observation::{Failure, FailureKind, Observation},
+        time::Mono,
+    },
 };
 
 use super::{

@@ -1,7 +1,7 @@
 //! Properties of the recovery model: invariants, states that must be reachable, and the definition of a finished
 //! recovery.
 
-use baton_core::recovery::Phase;
+use baton_core::failover::recovery::Phase;
 use stateright::Property;
 
 use super::{

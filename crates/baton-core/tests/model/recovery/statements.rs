@@ -5,7 +5,7 @@ use baton_core::rules::{Rule, holds};
 
 use super::servers::{Claim, Fleet, Violation, own};
 
-/// The model's form of [`baton_core::step::Action`].
+/// The model's form of [`baton_core::model::action::Action`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum ModelAction {
     Look,

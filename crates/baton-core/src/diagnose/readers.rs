@@ -1,0 +1,274 @@
+//! Chooses the replicas that serve reads. Hysteresis keeps a replica from flapping when its lag is near the limit or
+//! when it misses one probe.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    model::{
+        id::ServerAddr,
+        observation::{FailureKind, Observation},
+        policy::Policy,
+        snapshot::{Reach, ServerState, Snapshot},
+        topology::Topology,
+    },
+    report::status::{Quarantined, Role},
+};
+
+/// Fraction of the lag limit that an excluded replica must get back to before it is included again.
+const READMIT_SHARE: f64 = 0.5;
+/// Time for which an unresponsive replica stays included, in milliseconds. A replica that refuses connections is
+/// excluded at once.
+const SILENT_MS: u64 = 3000;
+
+/// The inputs for choosing read replicas.
+#[derive(Debug, Clone, Copy)]
+pub struct ReaderInputs<'a> {
+    /// The latest probe results.
+    pub snapshot: &'a Snapshot,
+    /// The replication topology.
+    pub topology: &'a Topology,
+    /// The cluster's validated spec.
+    pub policy: &'a Policy,
+    /// Servers with errant transactions.
+    pub quarantined: &'a [Quarantined],
+    /// Whether a recovery is running. It stops receivers, so replicas cannot report their lag.
+    pub moving: bool,
+}
+
+impl ReaderInputs<'_> {
+    fn excluded(&self, addr: &ServerAddr) -> bool {
+        let replica = matches!(self.topology.role_of(addr), Role::Replica | Role::IntermediatePrimary);
+        let quarantined_server = self.quarantined.iter().any(|one| one.server == *addr);
+        !replica
+            || quarantined_server
+            || self.policy.maintenance.contains(addr)
+            || self.policy.rebuilding.contains(addr)
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = (&ServerAddr, &ServerState)> {
+        self.snapshot.servers.iter().filter(|(addr, _)| !self.excluded(addr))
+    }
+
+    /// Returns whether replicas can be expected to report their lag: the primary responds and no recovery is running.
+    fn reports_lag(&self) -> bool {
+        let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
+        !self.moving && primary.is_some_and(|state| state.answering().is_some())
+    }
+}
+
+/// Returns the replicas that clients may read from.
+///
+/// `before` is the previous result. It is kept if no replica responds, because clients may still reach servers that
+/// Baton cannot. Returns `None` if there is no previous result and either some server has not been probed yet or no
+/// replica responds.
+#[must_use]
+pub fn readers(scene: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
+    if !scene.replicas().any(|(_, state)| state.answering().is_some()) {
+        return before.map(|before| before.iter().filter(|addr| !scene.excluded(addr)).cloned().collect());
+    }
+    if before.is_none() && scene.snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
+        return None;
+    }
+    let reading = &scene.policy.reading;
+    let mut found = BTreeSet::new();
+    let mut late = Vec::new();
+    for (addr, state) in scene.replicas() {
+        let was = before.is_some_and(|before| before.contains(addr));
+        let Some(seen) = present(scene.snapshot, state, was) else { continue };
+        // Never read from a delayed replica.
+        if seen.channels.iter().any(|channel| channel.delay_s > 0) {
+            continue;
+        }
+        match (lag_s(seen), reading.max_lag_s) {
+            (Some(lag), Some(most)) if lag > if was { most } else { most * READMIT_SHARE } => {
+                late.push((!was, lag, addr))
+            }
+            (Some(_), _) => drop(found.insert(addr.clone())),
+            (None, _) if was && !scene.reports_lag() => drop(found.insert(addr.clone())),
+            (None, _) => late.push((!was, f64::INFINITY, addr)),
+        }
+    }
+    late.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+    let missing = reading.min.saturating_sub(found.len());
+    found.extend(late.into_iter().take(missing).map(|(.., addr)| addr.clone()));
+    Some(found)
+}
+
+/// Returns the last observation of a server that clients can probably reach. `was` is whether the server currently
+/// serves reads.
+fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option<&'a Observation> {
+    let seen = match state.reach() {
+        Reach::Answering(seen) => Some(seen),
+        Reach::Failing(failure) if failure.kind != FailureKind::Refused && was => {
+            let since = state.failing_since.unwrap_or(failure.at);
+            state.last.as_ref().filter(|_| failure.kind.alive() || snapshot.at.since_ms(since) < SILENT_MS)
+        }
+        _ => None,
+    };
+    seen.filter(|seen| !seen.settings.offline_mode)
+}
+
+/// Returns a replica's lag in seconds: the result of `promotion.lagQuery` if there is one, otherwise
+/// `Seconds_Behind_Source`. Returns `None` if the server reports no lag, for example because replication is stopped.
+#[expect(clippy::cast_precision_loss, reason = "any real lag is far below 2^53 s")]
+fn lag_s(seen: &Observation) -> Option<f64> {
+    let reported = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
+    let replicates = reported.collect::<Option<Vec<_>>>().filter(|reported| !reported.is_empty());
+    let worst = replicates.map(|reported| reported.into_iter().fold(0.0, f64::max));
+    worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ReaderInputs as Scene;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        model::policy::Reading,
+        report::status::Acknowledged,
+        testing::snapshot::{Cluster, addr, policy},
+    };
+
+    /// Returns the names of the read replicas, given the previous set `before`.
+    fn read(cluster: &mut Cluster, policy: &Policy, before: &[&str]) -> Vec<String> {
+        let snapshot = cluster.look();
+        let (before, topology) = (before.iter().map(|name| addr(name)).collect(), Topology::of(&snapshot));
+        let scene = ReaderInputs { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
+        let found = readers(&scene, Some(&before)).unwrap();
+        found.iter().map(|addr| addr.host().to_owned()).collect()
+    }
+
+    fn policy_with(max_lag_s: Option<f64>, min: usize) -> Policy {
+        Policy { reading: Reading { max_lag_s, min }, ..policy() }
+    }
+
+    fn lag(cluster: &mut Cluster, name: &str, lag: Option<u64>) {
+        cluster.server(name).observation.channels[0].seconds_behind = lag;
+    }
+
+    #[test]
+    fn replicas_are_read_from_and_the_primary_is_not() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        assert_eq!(read(&mut cluster, &policy_with(None, 1), &[]), ["r1", "r2", "r3"]);
+        let mut kept_out = policy_with(None, 1);
+        kept_out.maintenance.insert(addr("r2"));
+        kept_out.rebuilding.insert(addr("r3"));
+        assert_eq!(read(&mut cluster, &kept_out, &["r2", "r3"]), ["r1"]);
+    }
+
+    #[test]
+    fn replica_near_the_lag_limit_does_not_flap() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        let policy = policy_with(Some(10.0), 1);
+        for (behind, was, is) in [(10, true, true), (11, true, false), (10, false, false), (5, false, true)] {
+            lag(&mut cluster, "r2", Some(behind));
+            let before = if was { &["r1", "r2"][..] } else { &["r1"] };
+            let found = read(&mut cluster, &policy, before);
+            assert_eq!(found.len() == 2, is, "{behind} {was}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn least_lagging_replicas_are_kept_to_meet_the_minimum() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        for (name, behind) in [("r1", Some(500)), ("r2", Some(60)), ("r3", None)] {
+            lag(&mut cluster, name, behind);
+        }
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &[]), ["r2"]);
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 2), &[]), ["r1", "r2"]);
+        assert_eq!(
+            read(&mut cluster, &policy_with(Some(10.0), 1), &["r1"]),
+            ["r1"],
+            "the current read replica is kept"
+        );
+        assert!(read(&mut cluster, &policy_with(Some(10.0), 0), &["r1"]).is_empty());
+    }
+
+    #[test]
+    fn replicas_are_read_from_while_the_primary_is_dead() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.fail("p", FailureKind::Refused);
+        lag(&mut cluster, "r1", None);
+        lag(&mut cluster, "r2", None);
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &["r1", "r2"]), ["r1", "r2"]);
+    }
+
+    #[test]
+    fn one_timed_out_probe_does_not_remove_a_read_replica() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.look();
+        cluster.fail("r1", FailureKind::Silent);
+        cluster.fail("r2", FailureKind::Refused);
+        let policy = policy_with(None, 1);
+        assert_eq!(read(&mut cluster, &policy, &["r1", "r2", "r3"]), ["r1", "r3"], "r2 refuses connections");
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "an excluded replica must respond first");
+        cluster.advance(SILENT_MS);
+        assert_eq!(read(&mut cluster, &policy, &["r1", "r3"]), ["r3"]);
+        cluster.fail("r3", FailureKind::Silent);
+        cluster.advance(SILENT_MS);
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "the operator itself may be cut off");
+    }
+
+    #[test]
+    fn delayed_replica_serves_no_reads() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").observation.channels[0].delay_s = 3600;
+        for limit in [None, Some(9000.0)] {
+            assert_eq!(read(&mut cluster, &policy_with(limit, 2), &[]), ["r1"]);
+        }
+    }
+
+    #[test]
+    fn unknown_lag_during_a_recovery_keeps_the_read_replicas() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        lag(&mut cluster, "r1", None);
+        lag(&mut cluster, "r2", None);
+        let (snapshot, policy, before) = (cluster.look(), policy_with(Some(10.0), 0), [addr("r1"), addr("r2")].into());
+        let topology = Topology::of(&snapshot);
+        let scene =
+            ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
+        assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
+        assert_eq!(readers(&ReaderInputs { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
+    }
+
+    #[test]
+    fn quarantined_replica_serves_no_reads_even_below_the_minimum() {
+        let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), policy_with(None, 2));
+        let quarantined = &[Quarantined {
+            server: addr("r2"),
+            version: snapshot.last(&addr("r2")).unwrap().identity.version,
+            record: None,
+            extra: None,
+            acknowledged: Acknowledged::Possible,
+            reason: String::new(),
+        }];
+        let topology = &Topology::of(&snapshot);
+        let scene = ReaderInputs { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
+        assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
+    }
+
+    /// An operator that has just started must not remove all replicas from the read endpoints.
+    #[test]
+    fn read_replicas_are_unknown_until_every_server_is_probed() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").looked_at = false;
+        let (snapshot, policy) = (cluster.look(), policy_with(None, 1));
+        let topology = Topology::of(&snapshot);
+        let scene =
+            ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };
+        assert_eq!(readers(&scene, None), None);
+        cluster.server("r2").looked_at = true;
+        for name in ["r1", "r2"] {
+            cluster.fail(name, FailureKind::Credentials);
+        }
+        let snapshot = cluster.look();
+        assert_eq!(
+            readers(&ReaderInputs { snapshot: &snapshot, ..scene }, None),
+            None,
+            "every replica rejects Baton's login"
+        );
+    }
+}

@@ -1,0 +1,99 @@
+//! The executor lease: how long a Job may act after it has claimed a failover record (safety.md, "Who executes").
+//!
+//! The rules are those of the leader's Lease. Validity is counted from before the renewal request was sent. It is
+//! shorter than the time that others wait after the last change they saw. An expired executor lease is never renewed.
+
+use super::recovery::JobReservation;
+use crate::{
+    election::Timing,
+    model::time::Mono,
+    rules::{Rule, holds},
+};
+
+/// A Job's executor lease on a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExecutorLease {
+    timing: Timing,
+    until: Option<Mono>,
+}
+
+impl ExecutorLease {
+    /// Creates the executor lease for a successful claim that was sent at `started` and answered at `now`.
+    #[must_use]
+    pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
+        let mut right = Self { timing, until: None };
+        right.until = right.valid_until(started).filter(|until| *until > now);
+        right
+    }
+
+    fn valid_until(&self, started: Mono) -> Option<Mono> {
+        let from = if holds(Rule::ClaimValidity) { started } else { started.plus_ms(self.timing.lease_ms()) };
+        Some(from.plus_ms(self.timing.deadline_ms()))
+    }
+
+    /// Returns the time until which this process is the only executor, or `None` if the lease has ended.
+    #[must_use]
+    pub fn until(&self) -> Option<Mono> {
+        self.until
+    }
+
+    /// Extends the lease after a renewal that was sent at `started` and answered at `now`, unless it has already
+    /// expired.
+    pub fn renewed(&mut self, started: Mono, now: Mono) {
+        self.until = self.until.filter(|until| now < *until).and_then(|_| self.valid_until(started));
+        self.pass(now);
+    }
+
+    /// Ends the lease because another executor has taken over the record.
+    pub fn lost(&mut self) {
+        self.until = None;
+    }
+
+    /// Ends the lease if it has expired at `now`. Returns whether the Job may still act.
+    pub fn pass(&mut self, now: Mono) -> bool {
+        self.until = self.until.filter(|until| now < *until);
+        self.until.is_some()
+    }
+}
+
+/// Checks whether a record held for a Job, and seen unchanged since `since`, may be taken over at `now`.
+#[must_use]
+pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
+    now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ExecutorLease as Right;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn executor_lease_counts_from_the_request_and_ends_before_takeover() {
+        let mut right = ExecutorLease::claimed(Timing::FAST, Mono(1000), Mono(1100));
+        assert_eq!(right.until(), Some(Mono(3000)));
+        right.renewed(Mono(1500), Mono(1600));
+        assert_eq!(right.until(), Some(Mono(3500)));
+        // A leader that saw the renewal of 1500 immediately takes over at 4500.
+        assert!(right.until() < Some(Mono(1500).plus_ms(Timing::FAST.lease_ms())));
+        assert!(right.pass(Mono(3499)) && !right.pass(Mono(3500)));
+    }
+
+    #[test]
+    fn ended_executor_lease_is_never_renewed() {
+        let mut late = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
+        late.renewed(Mono(1900), Mono(2000));
+        assert_eq!(late.until(), None, "the response arrived after the lease expired");
+        let mut lost = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
+        lost.lost();
+        lost.renewed(Mono(20), Mono(30));
+        assert_eq!(lost.until(), None);
+        assert_eq!(
+            ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(2000)).until(),
+            None,
+            "the response to the claim was too late"
+        );
+    }
+}

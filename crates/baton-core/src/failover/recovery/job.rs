@@ -1,0 +1,217 @@
+//! Handoff of a recovery from the leader to a Job, either before any server is changed or after the new primary is
+//! writable.
+//!
+//! The handoff is a single write to the record, made while no action runs on any server. The Job then resumes from the
+//! record as a new leader would. While the outcome of that write is unknown, the leader does nothing else, because the
+//! Job may already be acting.
+
+use super::{
+    JobRecord,
+    machine::{Effect, Gate, Machine, RETRY_MS, Stage},
+    member::Member,
+};
+use crate::model::{observation::Observation, policy::Within};
+
+/// Point at which the leader hands the record off to the Job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    /// As soon as the record is persisted.
+    AtOnce,
+    /// Once the new primary is writable and routed.
+    Writable,
+}
+
+/// State of the handoff.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Handoff {
+    when: Option<When>,
+    progress: Progress,
+    /// An action that this process started before the recovery is still running on a server.
+    barred: bool,
+}
+
+/// Progress of the handoff, in the order in which the states are first reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+enum Progress {
+    /// The Job has not been created.
+    #[default]
+    NoJob,
+    /// The Job exists, and the handoff write has not been sent.
+    JobCreated,
+    /// The handoff write is in flight.
+    Writing,
+    /// The handoff write has returned. Even after an error, it may have been applied.
+    Sent,
+}
+
+impl Handoff {
+    /// Checks whether the handoff write was sent at least once, so that the record may already belong to the Job.
+    fn write_sent(&self) -> bool {
+        self.progress >= Progress::Writing
+    }
+}
+
+impl Machine {
+    /// Schedules a handoff to the Job `name`, which is created before the handoff.
+    pub fn hand_off_to(&mut self, name: String, when: When) {
+        self.record.job = Some(JobRecord { name, problem: String::new() });
+        self.handoff.when = Some(when);
+    }
+
+    /// Checks whether the record has everything that a Job, which has no probe history, needs to choose the new
+    /// primary.
+    ///
+    /// The record does not hold the old primary's own source, query results, data loss on replicas, which channels and
+    /// filters belong to the cluster, or the fact that commits hang.
+    #[must_use]
+    pub fn record_suffices_for_job(&self) -> bool {
+        let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|probe| probe.facts.decide());
+        let has_foreign_setup = |probe: &Observation| !probe.outside.channels.is_empty() || !probe.filters().is_empty();
+        if self
+            .members
+            .values()
+            .filter_map(|member| member.probe.as_ref())
+            .chain(&self.old.before_failure)
+            .chain(&self.old.writable)
+            .any(has_foreign_setup)
+        {
+            return false;
+        }
+        let hangs = self.forced.as_ref().is_some_and(|forced| forced.hangs);
+        if hangs || self.members.values().any(|member| member.forgot.is_some() || has_query_results(member)) {
+            return false;
+        }
+        let Some(old) = &self.old.before_failure else { return true };
+        let anywhere = self.policy.promotion.within == Within::Anywhere;
+        let placed = old.facts.zone.is_some() || old.facts.region.is_some();
+        self.record.old_primary_set.is_some() && old.channels.is_empty() && (anywhere || !placed)
+    }
+
+    /// Checks whether the record was handed off. It is unfinished, but this machine does nothing more.
+    #[must_use]
+    pub fn left(&self) -> bool {
+        self.stage == Stage::Done && self.record.executor.is_empty()
+    }
+
+    /// Sets whether an action that this process started before the recovery is still running on a server. The handoff
+    /// waits for it.
+    pub fn block_handoff(&mut self, barred: bool) {
+        self.handoff.barred = barred;
+    }
+
+    fn planned_handoff(&self) -> Option<When> {
+        let usable = self.record.job.as_ref().is_some_and(|job| job.problem.is_empty());
+        self.handoff.when.filter(|_| usable)
+    }
+
+    pub(super) fn hands_off_at_once(&self) -> bool {
+        self.planned_handoff() == Some(When::AtOnce)
+    }
+
+    pub(super) fn hands_off_when_writable(&self) -> bool {
+        self.planned_handoff().is_some()
+    }
+
+    pub(super) fn start_job(&mut self, effects: &mut Vec<Effect>) {
+        if self.planned_handoff().is_some() {
+            effects.push(Effect::StartJob);
+        }
+    }
+
+    pub(super) fn on_job_started(&mut self, gate: Gate, result: Result<(), String>, effects: &mut Vec<Effect>) {
+        match (result, &mut self.record.job) {
+            (Ok(()), _) => self.handoff.progress = self.handoff.progress.max(Progress::JobCreated),
+            (Err(_), None) => {}
+            (Err(reason), Some(job)) => {
+                job.problem = reason;
+                if self.stage == Stage::Handoff {
+                    self.continue_without_job(gate, effects);
+                }
+            }
+        }
+    }
+
+    /// Continues the recovery in the leader because the Job could not be created.
+    fn continue_without_job(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if self.record.phase.promoted() {
+            self.enter_completing(gate, effects);
+        } else {
+            self.enter_fencing(gate, effects);
+        }
+    }
+
+    pub(super) fn advance_handoff(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let due = matches!(self.handoff.progress, Progress::JobCreated | Progress::Sent);
+        let idle = self.in_flight.is_empty() && !self.routing.in_flight && !self.handoff.barred;
+        if due && idle && gate.now >= self.clock.retry_at {
+            self.handoff.progress = Progress::Writing;
+            effects.push(Effect::Leave);
+        }
+    }
+
+    /// Checks whether the leader may still fence the old primary while a handoff is pending: the new primary is
+    /// writable, and the handoff write has not been sent.
+    pub(super) fn may_still_fence(&self) -> bool {
+        self.stage == Stage::Handoff && self.record.phase.promoted() && !self.handoff.write_sent()
+    }
+
+    /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
+    /// state.
+    #[must_use]
+    pub fn may_be_handed_off(&self) -> bool {
+        self.stage == Stage::Handoff && self.handoff.write_sent()
+    }
+
+    pub(super) fn on_handed_off(&mut self, gate: Gate, done: bool, effects: &mut Vec<Effect>) {
+        if self.handoff.progress == Progress::Writing {
+            self.handoff.progress = Progress::Sent;
+        }
+        if done {
+            self.record.executor = String::new();
+            self.stage = Stage::Done;
+            self.persisted.retry_at = None;
+            effects.push(Effect::Finish);
+        } else {
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        failover::recovery::Cause,
+        model::{gtid::GtidSet, id::Epoch, observation::FailureKind, time::Mono},
+        testing::snapshot::{Cluster, addr, policy, uuid},
+    };
+
+    fn record_suffices_for_job(within: Within, change: impl FnOnce(&mut Cluster)) -> bool {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        change(&mut cluster);
+        cluster.look();
+        cluster.fail("p", FailureKind::Refused);
+        let mut policy = policy();
+        policy.promotion.within = within;
+        let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+        Machine::new(&cluster.look(), &policy, cause, Epoch(7), "a", Mono(0)).record_suffices_for_job()
+    }
+
+    #[test]
+    fn leader_keeps_the_choice_if_the_record_lacks_facts_a_job_needs() {
+        assert!(record_suffices_for_job(Within::Zone, |_| {}));
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
+            cluster.follow("p", "r1");
+        }));
+        let place = |cluster: &mut Cluster| cluster.server("p").observation.facts.zone = Some("a".to_owned());
+        assert!(record_suffices_for_job(Within::Anywhere, place) && !record_suffices_for_job(Within::Zone, place));
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
+            cluster.server("r1").observation.facts.promotion_rule = Some("must_not".to_owned());
+        }));
+        assert!(!record_suffices_for_job(Within::Anywhere, |cluster| {
+            let gaps: Vec<_> = (1..40_000).step_by(2).map(|number: u32| number.to_string()).collect();
+            let set: GtidSet = format!("{}:{}", uuid(1), gaps.join(":")).parse().unwrap();
+            cluster.server("p").observation.executed = set;
+        }));
+    }
+}

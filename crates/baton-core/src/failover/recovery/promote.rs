@@ -1,0 +1,322 @@
+//! Promotion of the chosen server to a writable primary.
+//!
+//! With semi-sync, the first semi-sync replicas are repointed in parallel. If the chosen server keeps failing, the
+//! recovery returns to fencing and chooses another.
+
+use super::{
+    Phase, Verdict,
+    machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
+    member::{FAILURES_MAX, Member},
+};
+use crate::{
+    failover::candidate::CatchUp,
+    model::{
+        action::{Action, ActionError},
+        durability::source_side_on,
+        id::ServerAddr,
+        observation::{Channel, Observation},
+        time::Mono,
+    },
+    rules::{Rule, holds},
+};
+
+/// Duration of one wait for the applier, in milliseconds. Progress is checked after each wait.
+pub(super) const DRAIN_SLICE_MS: u64 = 250;
+/// Time without progress after which an applier counts as stuck, in milliseconds.
+const DRAIN_STUCK_MS: u64 = 10_000;
+/// Maximum wait for the epoch row, the first commit on the new primary, in milliseconds.
+pub(super) const EPOCH_WAIT_MS: u64 = 1500;
+/// Maximum wait for the old primary's direct fence before the new primary is made writable, in milliseconds. Applies
+/// with semi-sync, where the old primary can already confirm nothing. A responsive server is fenced within this time,
+/// and an unresponsive one cannot be fenced at all.
+const FENCE_MS: u64 = 100;
+
+/// State of the promotion of the chosen server.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Promotion {
+    pub(super) step: PromotionStep,
+    /// Set while the chosen server must first fetch transactions from another replica.
+    pub(super) catch_up: Option<CatchUp>,
+    /// Server whose promotion lock a switchover took before blocking writes, and the time until which that lock is
+    /// usable.
+    pub(super) early_lock: Option<(ServerAddr, Mono)>,
+}
+
+/// Next step in the promotion of the chosen server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum PromotionStep {
+    /// Apply the relay log.
+    #[default]
+    Drain,
+    /// Take the promotion lock.
+    Claim,
+    /// Enable the source side of semi-sync.
+    SemiSync,
+    /// Write the epoch row.
+    Epoch,
+    /// Make the server writable for clients.
+    Unfence,
+}
+
+impl Machine {
+    pub(super) fn enter_promotion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        self.enter(Stage::Promote, Phase::Promoting, gate);
+        self.promotion.step = PromotionStep::Drain;
+        effects.push(Effect::Save);
+        if !holds(Rule::RouteLast) {
+            effects.push(Effect::Route(self.record.new_primary.clone()));
+        }
+        self.fence_old(gate, effects);
+    }
+
+    pub(super) fn advance_promotion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if !self.advance_catch_up(gate, effects) {
+            return;
+        }
+        if holds(Rule::AckersFirst) {
+            self.repoint_semi_sync_replicas(gate, effects);
+        }
+        let Some(new_primary) = self.record.new_primary.clone() else {
+            return;
+        };
+        if self.in_flight.contains_key(&new_primary) || gate.now < self.clock.retry_at {
+            return;
+        }
+        if let Some((action, timeout_ms)) = self.next_promotion_action(&new_primary, gate) {
+            self.act(gate, &new_primary, action, timeout_ms, effects);
+        }
+    }
+
+    fn next_promotion_action(&mut self, new_primary: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
+        // If the chosen server restarted in the meantime, it may have received and acknowledged more transactions.
+        // Apply them first.
+        if self.promotion.step == PromotionStep::Unfence && !self.drained(new_primary) && holds(Rule::DrainFirst) {
+            self.promotion.step = PromotionStep::Drain;
+        }
+        if self.promotion.step == PromotionStep::Drain {
+            if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS && self.has_substitute(new_primary) {
+                // The server is alive and would get stuck again, so it gets no second chance.
+                self.members.entry(new_primary.clone()).and_modify(|member| member.last_chance = true);
+                self.reject_new_primary(gate, "the applier thread makes no progress on the relay log");
+                return None;
+            }
+            if let Some(step) = self.drain(new_primary, gate).filter(|_| holds(Rule::DrainFirst)) {
+                return Some(step);
+            }
+            self.promotion.step =
+                if self.take_early_lock(new_primary, gate.now) { self.step_after_lock() } else { PromotionStep::Claim };
+        }
+        let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
+        if lease_ms < MARGIN_MS {
+            return None;
+        }
+        match self.promotion.step {
+            PromotionStep::Drain => None,
+            PromotionStep::Claim => {
+                Some((Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS.min(lease_ms)))
+            }
+            PromotionStep::SemiSync => Some((self.source_side_on(), ACTION_MS.min(lease_ms))),
+            // The epoch row is the server's first transaction of its own, so the record must name the server first.
+            // Otherwise the next leader would treat that row, and all client writes after it, as errant.
+            PromotionStep::Epoch if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => {
+                None
+            }
+            PromotionStep::Epoch => Some((
+                Action::WriteEpoch {
+                    epoch: self.record.epoch,
+                    old_primary: Some(self.record.old_primary.clone()),
+                    wait_ms: EPOCH_WAIT_MS.min(lease_ms),
+                },
+                EPOCH_WAIT_MS.min(lease_ms).saturating_add(MARGIN_MS),
+            )),
+            // Wait until the old primary is removed from routing. If it came back while clients were still routed to
+            // it, it could accept their writes and serve stale reads.
+            PromotionStep::Unfence if self.old_still_routed(gate) && holds(Rule::WithdrawFirst) => None,
+            PromotionStep::Unfence => {
+                let fencing = self.in_flight.contains_key(&self.record.old_primary);
+                let patience_ms = if self.record.wait_count > 0 { FENCE_MS } else { MARGIN_MS };
+                let fence_gave_up = gate.now.since_ms(self.clock.stage_since) >= patience_ms;
+                (!fencing || fence_gave_up).then_some((Action::Unfence, ACTION_MS.min(lease_ms)))
+            }
+        }
+    }
+
+    /// Checks whether a server had applied its whole relay log at its last probe.
+    pub(super) fn drained(&self, server: &ServerAddr) -> bool {
+        let probe = self.members.get(server).and_then(|member| member.probe.as_ref());
+        probe.is_none_or(|probe| probe.channels.iter().all(|channel| channel.drained(&probe.executed)))
+    }
+
+    /// Checks whether another candidate has every transaction of the chosen server and fewer left to apply. Thread
+    /// state is ignored, because an applier on a full disk appears to run while it waits forever.
+    fn has_substitute(&self, new_primary: &ServerAddr) -> bool {
+        let left = |probe: &Observation| probe.total().subtract(&probe.executed).count();
+        self.detached_probe(new_primary)
+            .is_some_and(|stuck| self.equivalent_candidates(new_primary).any(|probe| left(probe) < left(stuck)))
+    }
+
+    /// Returns the probe of a replica, if it no longer receives from the old primary.
+    fn detached_probe(&self, addr: &ServerAddr) -> Option<&Observation> {
+        self.members.get(addr).filter(|member| member.is_detached_from_old())?.probe.as_ref()
+    }
+
+    /// Returns the other eligible candidates that have every transaction of the chosen server.
+    fn equivalent_candidates(&self, new_primary: &ServerAddr) -> impl Iterator<Item = &Observation> {
+        let wanted = self.detached_probe(new_primary).map(Observation::total);
+        let eligible = self.record.candidates.iter().filter(|evaluated| evaluated.verdict == Verdict::Eligible);
+        let others = eligible.filter(|evaluated| !self.selection.rejected.contains_key(&evaluated.server));
+        let others = others.filter_map(|evaluated| self.detached_probe(&evaluated.server));
+        others.filter(move |probe| wanted.as_ref().is_some_and(|wanted| probe.total().contains(wanted)))
+    }
+
+    /// Returns the next action to get a server's relay log applied, or `None` if it is fully applied.
+    pub(super) fn drain(&mut self, server: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
+        if self.drained(server) {
+            return None;
+        }
+        let probe = self.members.get(server)?.probe.clone()?;
+        if source_side_on(&probe) {
+            return Some((source_side_off(&probe), ACTION_MS));
+        }
+        if probe.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_none()) {
+            return Some((Action::StartApplier, ACTION_MS));
+        }
+        if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS {
+            self.report_stuck_applier(server, gate);
+        }
+        let set = probe.total();
+        Some((Action::WaitApplied { set, wait_ms: DRAIN_SLICE_MS }, DRAIN_SLICE_MS.saturating_add(ACTION_MS)))
+    }
+
+    /// Sets the record's message to report a stuck applier. It is persisted immediately only for the chosen server;
+    /// other replicas do not delay the promotion.
+    fn report_stuck_applier(&mut self, server: &ServerAddr, gate: Gate) {
+        let chosen = self.record.new_primary.as_ref() == Some(server);
+        let lock = self.members.get(server).and_then(|member| member.probe.as_ref()?.setup.lock);
+        let cause = lock.map_or_else(|| "the applier thread makes no progress".to_owned(), |lock| lock.to_string());
+        let message = format!("waiting for {server} to apply its relay log: {cause}");
+        if self.record.message != message && (chosen || self.record.message.is_empty()) {
+            self.record.message = message;
+            if chosen {
+                self.persisted.retry_at.get_or_insert(gate.now);
+            }
+        }
+    }
+
+    /// Handles the result of an action on the chosen server: advances, retries, or rejects the server and returns to
+    /// fencing.
+    pub(super) fn on_promotion_result(&mut self, gate: Gate, action: &Action, error: Option<&ActionError>) {
+        match (action, error) {
+            // A late result of an action that started before the choice was repeated. Ignore it, because the steps
+            // before it must run again.
+            (_, None) if !self.is_current_step(action) => {}
+            (_, None) => self.on_promotion_step_done(gate, action),
+            // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
+            // promotion lock has already ended the sessions of lower epochs.
+            (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) if self.is_current_step(action) => {
+                self.promotion.step = PromotionStep::Unfence;
+            }
+            (_, Some(error)) => self.on_promotion_step_failed(gate, action, error),
+        }
+    }
+
+    /// Checks whether `action` matches the current promotion step. True for actions other than taking the lock,
+    /// enabling semi-sync and writing the epoch.
+    fn is_current_step(&self, action: &Action) -> bool {
+        match action {
+            Action::Claim { .. } => self.promotion.step == PromotionStep::Claim,
+            Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
+                self.promotion.step == PromotionStep::SemiSync
+            }
+            Action::WriteEpoch { .. } => self.promotion.step == PromotionStep::Epoch,
+            _ => true,
+        }
+    }
+
+    fn on_promotion_step_done(&mut self, gate: Gate, action: &Action) {
+        self.promotion.step =
+            match action {
+                Action::Claim { .. } => self.step_after_lock(),
+                Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
+                    if holds(Rule::EpochFirst) { PromotionStep::Epoch } else { PromotionStep::Unfence }
+                }
+                Action::WriteEpoch { .. } => PromotionStep::Unfence,
+                _ => self.promotion.step,
+            };
+        if *action == Action::Unfence {
+            self.record.timings.writable = Some(self.elapsed(gate));
+            self.enter(Stage::Route, Phase::Promoting, gate);
+        } else if self.promotion.step == PromotionStep::Drain
+            && let Some(code) = self
+                .record
+                .new_primary
+                .as_ref()
+                .and_then(|new_primary| self.applier_error(self.members.get(new_primary)?))
+        {
+            self.reject_new_primary(gate, &format!("the applier thread stopped with error {code}"));
+        }
+    }
+
+    /// Returns the error code of a stopped applier that has unapplied transactions.
+    pub(super) fn applier_error(&self, member: &Member) -> Option<u32> {
+        let probe = member.probe.as_ref()?;
+        let stuck = |channel: &&Channel| !channel.applier_running && !channel.drained(&probe.executed);
+        probe.channels.iter().find(stuck)?.applier_error.as_ref().map(|error| error.code)
+    }
+
+    fn on_promotion_step_failed(&mut self, gate: Gate, action: &Action, error: &ActionError) {
+        let Some(new_primary) = self.record.new_primary.clone() else {
+            return;
+        };
+        if self.record.message.is_empty() {
+            // Persist only the first error. Later ones differ only in their timing.
+            self.persisted.retry_at.get_or_insert(gate.now);
+        }
+        self.record.message = format!("failed to promote {new_primary}: {error}");
+        let failures = self.members.get(&new_primary).map_or(0, |member| member.failures);
+        // A failed epoch write usually lacks semi-sync replicas, and an unanswered `Unfence` may have been applied.
+        // Neither justifies making another server writable.
+        let keep = matches!(action, Action::WriteEpoch { .. } | Action::Unfence);
+        if matches!(action, Action::WriteEpoch { .. }) {
+            // Retry the replicas that were skipped while unreachable: the epoch write may be waiting for an ACK from
+            // one of them.
+            let others = self.members.iter_mut().filter(|(addr, _)| **addr != new_primary);
+            others.for_each(|(_, member)| member.failures = 0);
+        }
+        let locked = matches!(error, ActionError::Locked { .. })
+            && self.equivalent_candidates(&new_primary).any(|probe| probe.setup.lock.is_none());
+        if error.found_no_process() || locked || (failures >= FAILURES_MAX && !keep) {
+            self.reject_new_primary(gate, &error.to_string());
+            return;
+        }
+        if self.promotion.step != PromotionStep::Drain {
+            self.promotion.step = PromotionStep::Claim;
+        }
+        self.clock.retry_at = gate.now.plus_ms(RETRY_MS / 3);
+    }
+
+    /// Excludes the chosen server and returns to the fencing stage.
+    pub(super) fn reject_new_primary(&mut self, gate: Gate, reason: &str) {
+        if let Some(new_primary) = self.record.new_primary.clone() {
+            self.selection.rejected.insert(new_primary, format!("promotion failed: {reason}"));
+        }
+        self.return_to_fencing(gate);
+        self.members.values_mut().for_each(Member::reset_link);
+    }
+
+    /// Returns the promotion step that follows taking the promotion lock.
+    fn step_after_lock(&self) -> PromotionStep {
+        match () {
+            () if self.keeps_semi_sync() && holds(Rule::SemiSyncFirst) => PromotionStep::SemiSync,
+            () if holds(Rule::EpochFirst) => PromotionStep::Epoch,
+            () => PromotionStep::Unfence,
+        }
+    }
+}
+
+/// Returns the action that disables the source side of semi-sync on a replica. A writable server is fenced instead,
+/// which disconnects its clients first. Disabling semi-sync alone would confirm waiting commits that no other server
+/// has (M2).
+pub(super) fn source_side_off(probe: &Observation) -> Action {
+    if probe.settings.writable() { Action::Fence } else { Action::SemiSyncSource { on: false, wait_count: 0 } }
+}

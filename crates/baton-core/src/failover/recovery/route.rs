@@ -1,0 +1,130 @@
+//! Routing of clients: away from the old primary, then to the new primary, or back after an abort.
+
+use super::machine::{Effect, Gate, Machine, RETRY_MS, Stage};
+use crate::model::{id::ServerAddr, time::Mono};
+
+/// Time for which the rest of the failover waits for routing, in milliseconds. Routing never succeeds if the operator
+/// lacks the permission.
+const ROUTE_MS: u64 = 3000;
+/// Maximum wait for the old primary's endpoint to be removed, in milliseconds. The cluster must not stay without a
+/// primary because the operator lacks the permission to change routing.
+const WITHDRAW_MS: u64 = 3000;
+
+/// State of routing. At most one request is in flight.
+#[derive(Debug, Clone)]
+pub(super) struct Routing {
+    /// A routing request awaits its result.
+    pub(super) in_flight: bool,
+    /// Earliest time of the next routing attempt.
+    pub(super) retry_at: Mono,
+    /// The old primary has been removed from routing. Remains set when clients are routed to a server again.
+    withdrawn: bool,
+    /// The recovery was aborted, and clients are routed to the old primary again.
+    restored: bool,
+}
+
+impl Routing {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { in_flight: false, retry_at: now, withdrawn: false, restored: false }
+    }
+}
+
+impl Machine {
+    /// Removes the old primary from routing, unless a switchover has not blocked its writes yet.
+    pub(super) fn withdraw_route(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if !self.routing.withdrawn
+            && !self.routing.in_flight
+            && gate.now >= self.routing.retry_at
+            && !self.old_may_accept_writes()
+        {
+            self.routing.in_flight = true;
+            effects.push(Effect::Route(None));
+        }
+    }
+
+    /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
+    /// fenced (safety.md, "Failing over", 6).
+    pub(super) fn clients_routed_away(&self) -> bool {
+        self.routing.withdrawn || self.stage == Stage::Complete
+    }
+
+    /// Checks whether clients may still be routed to the old primary, and the wait for its removal has not timed out.
+    pub(super) fn old_still_routed(&self, gate: Gate) -> bool {
+        !self.routing.withdrawn && gate.now.since_ms(self.clock.stage_since) < WITHDRAW_MS
+    }
+
+    /// Routes writes to the new primary, and retries until that succeeds.
+    pub(super) fn advance_routing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        // After a takeover the machine reenters the routing stage, and routes again even if the record has a routing
+        // time.
+        let due = self.stage == Stage::Route || self.record.timings.routed.is_none();
+        if due && !self.routing.in_flight && gate.now >= self.routing.retry_at {
+            self.routing.in_flight = true;
+            effects.push(Effect::Route(self.record.new_primary.clone()));
+        }
+    }
+
+    pub(super) fn on_routed(
+        &mut self,
+        gate: Gate,
+        target: Option<&ServerAddr>,
+        result: Result<(), String>,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.routing.in_flight = false;
+        match (target, result) {
+            (None, Ok(())) => self.routing.withdrawn = true,
+            (None, Err(_)) => self.routing.retry_at = gate.now.plus_ms(RETRY_MS),
+            (Some(_), Ok(())) if matches!(self.stage, Stage::Route | Stage::Complete) => {
+                // An executor that takes over routes again. Keep the time of the first success.
+                let routed = self.elapsed(gate);
+                self.record.timings.routed.get_or_insert(routed);
+                if self.stage == Stage::Route {
+                    self.enter_completing(gate, effects);
+                }
+            }
+            (Some(_), Ok(())) => {}
+            // Routing is still retried during completion. The other replicas and the next failover do not wait for it.
+            (Some(_), Err(_))
+                if self.stage == Stage::Route && gate.now.since_ms(self.clock.stage_since) >= ROUTE_MS =>
+            {
+                self.enter_completing(gate, effects);
+            }
+            (Some(_), Err(reason)) => {
+                self.record.message = format!("failed to update routing to the new primary: {reason}");
+                self.routing.retry_at = gate.now.plus_ms(RETRY_MS);
+            }
+        }
+    }
+
+    /// Routes clients back to the old primary as soon as it is writable, because a hung replica can delay the rest of
+    /// the rollback for seconds.
+    pub(super) fn route_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let reopened = || self.reopen.attempt.as_ref().and_then(|reopen| reopen.probe.as_ref());
+        let lives = self.old.writable.as_ref().filter(|old| self.has_known_transactions(old));
+        let open = lives.or_else(reopened).is_some_and(|probe| probe.settings.writable());
+        if open
+            && self.reopen.objection.is_none()
+            && !self.routing.restored
+            && !self.routing.in_flight
+            && gate.now >= self.routing.retry_at
+        {
+            self.routing.in_flight = true;
+            effects.push(Effect::Route(Some(self.record.old_primary.clone())));
+        }
+    }
+
+    /// Checks whether a routing result for `to` belongs to the rollback.
+    pub(super) fn is_route_back(&self, to: &ServerAddr) -> bool {
+        matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
+    }
+
+    /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
+    /// reason for the abort.
+    pub(super) fn on_routed_back(&mut self, gate: Gate, done: bool) {
+        (self.routing.in_flight, self.routing.restored) = (false, done);
+        if !done {
+            self.routing.retry_at = gate.now.plus_ms(RETRY_MS);
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! Switchover: a planned change of a healthy primary (safety.md, "Switching over").
+//!
+//! To keep the write outage short, the candidate catches up and its promotion lock is taken while clients still write.
+//! Then the old primary blocks writes; it cancels the attempt itself if a running statement would delay it. The
+//! candidate must get the remaining transactions within the time that the user allows.
+//!
+//! Any failure before the candidate may have an epoch row makes the old primary writable again. If the old primary has
+//! died in the meantime, an ordinary failover follows.
+
+use super::{
+    Phase,
+    forced::{Forced, RECEIVE_SLICE_MS, WriteStop},
+    machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
+    member::{Exemption, Member},
+};
+use crate::{
+    failover::candidate::cannot_follow,
+    model::{
+        action::{Action, ActionError},
+        gtid::GtidSet,
+        id::ServerAddr,
+        observation::{Observation, Receiver},
+        time::Mono,
+    },
+    rules::{Rule, holds},
+};
+
+/// Time that the candidate gets to catch up while clients still write, in milliseconds.
+const CATCH_UP_MS: u64 = 10_000;
+/// Maximum wait for the old primary to block writes, in milliseconds. The server's own timeout is shorter.
+const BLOCK_MS: u64 = 1500;
+/// Remaining leadership required to block writes and, in the next constant, to keep them blocked, in milliseconds. If
+/// the API server becomes unreachable, the leader must still have time to make the old primary writable again. MySQL
+/// may need a second of that to process ACKs from replicas that reconnect.
+const BLOCK_LEAD_MS: u64 = 1500;
+const UNBLOCK_LEAD_MS: u64 = 900;
+/// Time that stopping the receivers may take before the read-only old primary is also fenced directly, in milliseconds.
+const DIRECT_FENCE_DELAY_MS: u64 = 500;
+
+impl Machine {
+    /// Starts preparing a switchover. Returns false if this is not a switchover, or if the old primary is dead, was
+    /// never probed or is already fenced.
+    pub(super) fn start_switchover(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let Some(forced) = self.forced.as_mut().filter(|forced| !forced.dead && forced.before.is_some()) else {
+            return false;
+        };
+        if !self.record.cause.is_switchover() || self.old.down || self.old.fenced {
+            return false;
+        }
+        forced.write_stop = WriteStop::Preparing;
+        self.prepare_switchover(gate, effects);
+        true
+    }
+
+    /// Lets the candidate catch up and takes its promotion lock while clients still write. Then blocks writes on the
+    /// old primary.
+    pub(super) fn prepare_switchover(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let Some(forced) = &self.forced else { return };
+        let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
+        let candidate = self.record.candidate.clone().filter(|addr| self.members.contains_key(addr));
+        // Skip this after a takeover: writes may already be blocked, so clients must not wait for it. On any failure
+        // the old primary is made writable again.
+        if let Some(candidate) = candidate.filter(|_| !forced.resumed && self.promotion.early_lock.is_none()) {
+            let probe = self.members.get(&candidate).and_then(|member| member.probe.as_ref());
+            // Wait only for the set seen at the start. The candidate gets later transactions after writes are blocked.
+            let set = forced.before.as_ref().map(|old| old.executed.clone()).unwrap_or_default();
+            if !probe.is_some_and(|probe| probe.executed.contains(&set)) {
+                let wait = Action::WaitApplied { set, wait_ms: RECEIVE_SLICE_MS };
+                self.act(gate, &candidate, wait, RECEIVE_SLICE_MS.saturating_add(ACTION_MS), effects);
+            } else if lease_ms >= MARGIN_MS {
+                let claim = Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms };
+                self.act(gate, &candidate, claim, ACTION_MS.min(lease_ms), effects);
+            }
+            return;
+        }
+        let since = forced.writable_at_takeover.filter(|_| !forced.dead && !self.old.down);
+        let serves = forced.resumed && !forced.dead && !self.old.down && self.old.writable.is_some();
+        if let Some(chosen) = since.and_then(|since| self.unprobed_choice(since)) {
+            self.probe_chosen(&chosen, gate, effects);
+            return;
+        }
+        // After a takeover, the pre-checks may be long outdated. Probe the old primary; if it is writable, the
+        // switchover is aborted.
+        if serves && !self.past_point_of_no_return() {
+            let old = self.record.old_primary.clone();
+            self.act(gate, &old, Action::Look, ACTION_MS, effects);
+            return;
+        }
+        // Block writes only if enough leadership remains to undo the block without renewing the Lease.
+        if gate.remaining_ms() >= BLOCK_LEAD_MS {
+            self.block_writes(gate, effects);
+        }
+    }
+
+    /// Returns the server that a previous executor chose, if it has not been probed since the takeover at `since`.
+    fn unprobed_choice(&self, since: Mono) -> Option<ServerAddr> {
+        let chosen = self.record.new_primary.as_ref()?;
+        let member = self.members.get(chosen)?;
+        let known = member.link.stopped || member.probe.as_ref().is_some_and(|probe| probe.began() >= since);
+        (!known).then(|| chosen.clone())
+    }
+
+    /// Probes the server that a previous executor chose. The old primary stays writable meanwhile, however long that
+    /// server is unreachable.
+    fn probe_chosen(&mut self, chosen: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
+        let silent = self.members.get(chosen).is_some_and(|member| member.error.is_some());
+        if silent {
+            self.mark_blocked(
+                &format!("waiting for {chosen} to respond, because the interrupted switchover may have promoted it"),
+                effects,
+            );
+        }
+        if gate.now >= self.clock.retry_at {
+            self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
+            self.act(gate, chosen, Action::Look, ACTION_MS, effects);
+        }
+    }
+
+    /// Handles the probe of the old primary after a takeover. If it is writable, the previous executor either aborted
+    /// the switchover or had not blocked writes yet, and this executor aborts it.
+    pub(super) fn on_old_probed_after_takeover(&mut self, result: Result<Box<Observation>, ActionError>) {
+        let Some(forced) = &mut self.forced else { return };
+        forced.error = match result {
+            Ok(probe) => {
+                self.old.writable = Some(*probe).filter(|probe| probe.settings.writable());
+                let serves = self.old.writable.is_some();
+                // The previous executor may have made it read-only, in which case an abort must make it writable again.
+                forced.touched |= forced.resumed && !serves;
+                serves.then(|| "the operator's leader changed before the new primary became writable".to_owned())
+            }
+            Err(error) => Some(error.to_string()),
+        };
+    }
+
+    fn block_writes(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let Some(forced) = &mut self.forced else { return };
+        (forced.write_stop, forced.touched, forced.blocked_since) = (WriteStop::Requested, true, Some(gate.now));
+        self.clock.stage_since = gate.now;
+        let old = self.record.old_primary.clone();
+        self.act(gate, &old, Action::BlockWrites, BLOCK_MS, effects);
+    }
+
+    /// Tracks the promotion lock that is taken before writes are blocked. If taking it fails, the switchover is aborted
+    /// and the old primary stays writable.
+    pub(super) fn track_early_lock(
+        &mut self,
+        server: &ServerAddr,
+        action: &Action,
+        began: Mono,
+        error: Option<&ActionError>,
+    ) {
+        if error.is_some() && self.promotion.early_lock.as_ref().is_some_and(|(claimed, _)| claimed == server) {
+            // The error may have closed the session, which releases the promotion lock.
+            self.promotion.early_lock = None;
+        }
+        let Action::Claim { valid_ms, .. } = action else { return };
+        let Some(forced) = self.forced.as_mut().filter(|forced| forced.write_stop == WriteStop::Preparing) else {
+            return;
+        };
+        forced.error = error.map(ToString::to_string);
+        let until = began.plus_ms(valid_ms.saturating_sub(DIRECT_FENCE_DELAY_MS));
+        self.promotion.early_lock = error.is_none().then(|| (server.clone(), until));
+    }
+
+    /// Consumes the promotion lock that was taken early. Returns true if it is on `new_primary` and stays valid long
+    /// enough to write the epoch and make the server writable.
+    pub(super) fn take_early_lock(&mut self, new_primary: &ServerAddr, now: Mono) -> bool {
+        self.promotion.early_lock.take().is_some_and(|(server, until)| server == *new_primary && now < until)
+    }
+
+    /// Returns the action, and its timeout, that stops a replica from sending ACKs to the old primary.
+    ///
+    /// Normally this stops the receiver. In a switchover, a semi-sync replica is instead repointed straight to the
+    /// candidate, before the choice is made, because connecting is the slowest part of the write outage. This is safe
+    /// because the old primary is read-only by then and the candidate has all its confirmed commits.
+    pub(super) fn detach_action(&self, addr: &ServerAddr, member: &Member, gate: Gate) -> (Action, u64) {
+        if member.may_be_exempt() {
+            return (Action::Look, ACTION_MS);
+        }
+        // The action must end before leadership does, so that it has either happened or never will when the next leader
+        // starts.
+        let timeout_ms = ACTION_MS.min(gate.remaining_ms().saturating_sub(MARGIN_MS));
+        let goes = self.record.new_primary.is_none() && self.write_block_suffices() && timeout_ms >= MARGIN_MS;
+        let next = self.record.candidate.as_ref().filter(|_| goes);
+        let join = next.and_then(|next| self.join(addr, member, next));
+        join.map_or((Action::StopReceiver, ACTION_MS), |join| (join, timeout_ms))
+    }
+
+    /// Checks whether a replica is still being repointed to the candidate. The old primary must stay read-only until
+    /// that ends, or the replica could bring new transactions of the old primary to the candidate.
+    pub(super) fn early_repoint_in_flight(&self) -> bool {
+        self.in_flight.values().any(|(action, _)| matches!(action, Action::Join { .. }))
+    }
+
+    /// Returns the action that repoints a semi-sync replica to `next`, if the replica can change its source while its
+    /// applier runs.
+    fn join(&self, addr: &ServerAddr, member: &Member, next: &ServerAddr) -> Option<Action> {
+        let (replica, source) = (member.probe.as_ref()?, self.members.get(next)?.probe.as_ref()?);
+        let [channel] = &replica.channels[..] else { return None };
+        let runs = channel.receiver == Receiver::Running && channel.applier_running && channel.auto_position;
+        let acks =
+            addr != next && self.durability.ackers.contains(addr) && self.policy.exclusion_reason(addr).is_none();
+        // With a zone requirement, the semi-sync replicas can be selected only after the new primary is chosen.
+        let zoned = self.policy.semi_sync.is_some_and(|spec| spec.zones > 1);
+        let live = runs && replica.identity.version.can_repoint_receiver_alone() && member.failures == 0;
+        let has = source.total();
+        let can = acks && live && !zoned && cannot_follow(replica, source, &has).is_none();
+        can.then(|| Action::Join { source: next.clone(), has })
+    }
+
+    /// Records that a replica was repointed to the candidate before the choice was made.
+    pub(super) fn note_early_repoint(&mut self, server: &ServerAddr, action: &Action) {
+        let Action::Join { source, .. } = action else { return };
+        let ahead = self.record.new_primary.is_none() && self.record.candidate.as_ref() == Some(source);
+        let fencing = self.stage == Stage::Fence;
+        if let Some(member) = self.members.get_mut(server).filter(|_| ahead) {
+            // If the switchover was aborted in the meantime, mark the replica to be repointed back.
+            (member.link.follows, member.changes.needs_restore) = (fencing, !fencing);
+            match fencing {
+                true => member.link.exemption = Exemption::Granted,
+                false => member.link.exemption.revoke(),
+            }
+        }
+    }
+
+    /// Checks whether the old primary of a switchover may still be writable. Clients stay routed to it until writes are
+    /// blocked.
+    pub(super) fn old_may_accept_writes(&self) -> bool {
+        self.forced.as_ref().is_some_and(Forced::old_may_accept_writes) && self.record.cause.is_switchover()
+    }
+
+    /// Checks whether to postpone fencing the read-only old primary directly, because stopping the receivers may soon
+    /// prove that it confirms nothing.
+    pub(super) fn postpones_direct_fence(&self, gate: Gate) -> bool {
+        self.write_block_suffices() && gate.now.since_ms(self.clock.stage_since) < DIRECT_FENCE_DELAY_MS
+    }
+
+    /// Checks whether a switchover has blocked writes on an old primary with lossless semi-sync. Stopped receivers then
+    /// suffice to fence it. A direct fence is avoided because disabling semi-sync can take a second, during which the
+    /// server accepts no connections.
+    pub(super) fn write_block_suffices(&self) -> bool {
+        let blocked =
+            self.forced.as_ref().is_some_and(|forced| forced.blocked_since.is_some() && forced.error.is_none());
+        let copied = self.durability.lossless && self.durability.wait_count > 0;
+        self.record.cause.is_switchover() && copied && blocked && self.old.writable.is_none()
+    }
+
+    /// Handles the result of blocking writes on the old primary.
+    pub(super) fn on_writes_blocked(&mut self, gate: Gate, result: Result<GtidSet, &ActionError>) {
+        let Some(forced) = &mut self.forced else { return };
+        match result {
+            Ok(set) => forced.write_stop = WriteStop::Draining(set, gate.now),
+            // The statement had no effect, so there is nothing to undo unless a previous executor blocked writes.
+            Err(ActionError::Refused { .. } | ActionError::Precondition { .. } | ActionError::Locked { .. }) => {
+                forced.touched = forced.resumed && self.old.writable.is_none();
+            }
+            Err(ActionError::Contact { .. }) => {}
+        }
+    }
+
+    /// Records that probes show the primary to be dead during a switchover, or while it is being made writable again.
+    /// The recovery stops waiting for it.
+    pub fn note_primary_dead(&mut self) {
+        if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| self.forced.is_none()) {
+            reopen.gone = true;
+        }
+        if self.record.cause.is_switchover() && self.forced.as_ref().is_some_and(|forced| !forced.dead) {
+            self.presume_dead();
+        }
+    }
+
+    /// Aborts a switchover that cannot proceed, if the point of no return has not been passed.
+    pub(super) fn abort_failed_switchover(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if let Some(reason) = self.switchover_abort_reason(gate) {
+            self.abort(Phase::Failed, reason, gate, effects);
+        }
+    }
+
+    /// Checks whether any server may have transactions of the new epoch. This is the point of no return.
+    pub(super) fn past_point_of_no_return(&self) -> bool {
+        let epoch_sent = self.members.values().any(Member::epoch_sent) && holds(Rule::NoWayBack);
+        epoch_sent || !self.chosen_servers_unwritten()
+    }
+
+    fn switchover_abort_reason(&self, gate: Gate) -> Option<String> {
+        let (switchover, forced) = self.record.switchover.as_ref().zip(self.forced.as_ref())?;
+        if !matches!(self.stage, Stage::Fence | Stage::Promote) || self.past_point_of_no_return() {
+            return None;
+        }
+        let (old, limit_ms) = (&self.record.old_primary, switchover.max_block_ms);
+        if self.old.down && !forced.dead {
+            return Some(format!("primary {old} is down, or another server has its address"));
+        }
+        if let Some(error) = forced.error.as_ref().filter(|_| forced.old_may_accept_writes()) {
+            return Some(error.clone());
+        }
+        // Abort at the candidate's first error, instead of keeping clients waiting for it to recover.
+        let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next));
+        if let Some(error) = next.filter(|_| !forced.dead).and_then(Member::error_message) {
+            return Some(error);
+        }
+        if forced.write_stop == WriteStop::Preparing && gate.now.since_ms(self.clock.stage_since) >= CATCH_UP_MS {
+            return Some("the candidate did not catch up with the primary in time; writes were not blocked".to_owned());
+        }
+        if forced.blocked_since.is_some() && gate.remaining_ms() < UNBLOCK_LEAD_MS {
+            return Some("the operator failed to renew its leader Lease while writes were blocked".to_owned());
+        }
+        let too_long = forced.blocked_since.is_some_and(|since| gate.now.since_ms(since) >= limit_ms);
+        let waits = match &forced.write_stop {
+            WriteStop::Preparing | WriteStop::Requested => format!("{old} had not become read-only"),
+            WriteStop::Draining(..) => "the candidate had not received all transactions".to_owned(),
+            WriteStop::Finished => "the candidate's promotion had not finished".to_owned(),
+        };
+        too_long.then(|| format!("writes were blocked for the maximum of {limit_ms} ms, and {waits}"))
+    }
+}

@@ -1,0 +1,83 @@
+//! Plans routine actions outside a recovery: fences and rejoins the old primary, repoints replicas that missed the
+//! failover, and enforces replication settings and semi-sync.
+//!
+//! The logic is level-triggered. Each snapshot normally yields one action per server, and the next probe shows its
+//! effect.
+
+mod admission;
+mod failover;
+mod reconnecting;
+mod rejoined;
+mod settings;
+mod succession;
+mod unacknowledged;
+mod workload;
+
+pub(crate) use self::rejoined::has_rejoined;
+pub use self::{failover::fences, succession::succession};
+use self::{
+    failover::{after_failover, leftover, repoint_to_read_only_primary},
+    settings::settings,
+};
+use super::semi_sync;
+pub use crate::model::action::PlannedAction;
+use crate::{
+    failover::recovery::Recovery,
+    model::{action::Action, id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot},
+};
+
+/// Returns the actions that are due now. For each server, the most urgent action comes first.
+#[must_use]
+pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
+    let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
+    let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(responding) else {
+        return fences(snapshot, policy, last);
+    };
+    let excluded = policy.exclusion_reason(primary_addr).is_some();
+    let leftover = last.filter(|_| !excluded).and_then(|last| leftover(snapshot, last, (primary_addr, primary)));
+    if !primary.settings.writable() {
+        let repoints = last
+            .filter(|_| !excluded)
+            .map(|last| repoint_to_read_only_primary(snapshot, policy, last, (primary_addr, primary)));
+        return leftover
+            .into_iter()
+            .chain(fences(snapshot, policy, last))
+            .chain(repoints.into_iter().flatten())
+            .collect();
+    }
+    let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary_addr));
+    let others =
+        snapshot.servers.iter().filter(|(addr, _)| *addr != primary_addr && !policy.maintenance.contains(*addr));
+    let duty = |addr: &ServerAddr, seen: &Observation| {
+        let of_record =
+            promoted.and_then(|record| after_failover(snapshot, policy, record, (addr, seen), (primary_addr, primary)));
+        let repoints = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
+        of_record.or_else(repoints).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
+    };
+    // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
+    // comes back.
+    let allowed =
+        |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none() || duty.action == Action::Fence;
+    let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(allowed);
+    let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
+    let mut more = semi_sync::plan(snapshot, policy).duties;
+    if policy.may_release_commits() {
+        more.extend(admission::due(snapshot, policy, primary_addr, primary));
+        more.extend(unacknowledged::due(snapshot, policy, primary_addr, primary));
+    }
+    for duty in more {
+        if due.iter().all(|other| other.server != duty.server) {
+            due.push(duty);
+        }
+    }
+    // Actions on outside feeds and scheduled events go first. They back off by themselves, and a feed can keep an old
+    // primary from rejoining.
+    let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
+    moves.retain(|duty| !due.iter().any(|other| other.server == duty.server && other.action == Action::Fence));
+    moves.extend(due);
+    moves
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PlannedAction as Duty;

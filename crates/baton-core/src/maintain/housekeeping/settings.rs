@@ -1,0 +1,68 @@
+//! Enforces the heartbeat and timeout settings that let replicas notice a silent source, if the spec asks for it.
+
+use super::PlannedAction;
+use crate::model::{
+    action::Action,
+    id::ServerAddr,
+    observation::{Observation, Receiver},
+    policy::Policy,
+    snapshot::Snapshot,
+};
+
+/// Lower bound for `replica_net_timeout`, in seconds. Replacing a failed leader takes its Lease duration plus one retry
+/// (3.4 s). A receiver's timeout runs from the last heartbeat, which may be half a second older.
+const LEADER_LOST_S: u64 = 5;
+
+/// Returns an action that corrects the server's replication settings, if they differ from the spec.
+pub(super) fn settings(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    addr: &ServerAddr,
+    seen: &Observation,
+    primary: &ServerAddr,
+) -> Option<PlannedAction> {
+    // replica_net_timeout is global, and would make an outside channel with rare heartbeats reconnect all the time.
+    let risky = seen.setup.pending || seen.setup.restart_risk.is_some() || seen.outside.active().next().is_some();
+    if !policy.detection.enforce || risky {
+        return None;
+    }
+    let channel = seen.channels.iter().find(|channel| snapshot.source_of(channel) == Some(primary))?;
+    let wanted_ms = policy.detection.heartbeat_ms;
+    let net_timeout_s = net_timeout_s(wanted_ms);
+    let wrong = channel.heartbeat_interval_ms.is_some_and(|found| found != wanted_ms)
+        || seen.settings.net_timeout_s != net_timeout_s;
+    let healthy = channel.receiver == Receiver::Running && channel.applier_running && channel.drained(&seen.executed);
+    (wrong && healthy).then(|| PlannedAction {
+        server: addr.clone(),
+        action: Action::EnforceReplicationSettings { heartbeat_ms: wanted_ms, net_timeout_s },
+        reason: "the replica's heartbeat and timeout settings would delay detecting a failed source",
+    })
+}
+
+/// Returns the `replica_net_timeout` for a heartbeat interval: at least four heartbeats and at least `LEADER_LOST_S`,
+/// in whole seconds.
+///
+/// Missed heartbeats reveal a hung source long before this timeout. A receiver that is still waiting for a heartbeat
+/// stops at once, but one that has timed out and is reconnecting takes two seconds to stop (MySQL 9.7). If the leader
+/// hangs together with the source, the next leader therefore has to take over before the timeout.
+fn net_timeout_s(heartbeat_ms: u64) -> u64 {
+    heartbeat_ms.saturating_mul(4).div_ceil(1000).max(LEADER_LOST_S)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        election::Timing,
+        model::policy::{Detection, Tier},
+    };
+
+    #[test]
+    fn net_timeout_outlasts_a_leader_change() {
+        for tier in [Tier::Fast, Tier::Standard, Tier::Relaxed] {
+            let heartbeat_ms = Detection::of(tier, None, true).heartbeat_ms;
+            let lost_ms = Timing::FAST.lease_ms() + Timing::FAST.retry_ms() + heartbeat_ms;
+            assert!(net_timeout_s(heartbeat_ms) * 1000 > lost_ms, "{tier:?}");
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Managed lossless semi-sync: selects the semi-sync replicas, plans the actions that configure them, and reports the
+//! current guarantee.
+//!
+//! If a commit needs W ACKs, `W + 1` promotable replicas send them, so that one can fail without blocking commits. The
+//! others do not, because a failover must stop `N - W + 1` of the N semi-sync replicas (see [`crate::model::durability`]).
+//! Each additional one is another server that must be reachable then.
+
+mod context;
+mod plan;
+pub mod selection;
+mod state;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::selection as ackers;
+
+pub use self::{
+    plan::{Plan, plan},
+    selection::{Choice, Unmet},
+    state::durable,
+};

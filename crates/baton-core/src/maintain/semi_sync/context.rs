@@ -1,0 +1,180 @@
+//! A semi-sync view of the cluster: which replicas could send ACKs, which do, and which are in the persisted
+//! membership.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::selection::{Choice, Unmet, choose, cover, exclusion};
+use crate::{
+    failover::candidate,
+    model::{
+        gtid::GtidSet,
+        id::ServerAddr,
+        membership::Membership,
+        observation::{Channel, Observation, Receiver},
+        policy::{Policy, SemiSync},
+        snapshot::{ServerState, Snapshot},
+    },
+};
+
+/// Time for which a semi-sync replica may be unreachable before another replaces it, in milliseconds. It is longer than
+/// a restart. If commits would block, the replica is replaced immediately.
+const UNREACHABLE_MS: u64 = 30_000;
+
+/// Inputs of all semi-sync decisions.
+pub(super) struct Context<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) policy: &'a Policy,
+    pub(super) spec: SemiSync,
+    pub(super) primary: &'a ServerAddr,
+    pub(super) seen: &'a Observation,
+}
+
+impl<'a> Context<'a> {
+    /// Returns `None` if Baton does not manage semi-sync, or if the primary is unknown or unreachable.
+    pub(super) fn of(snapshot: &'a Snapshot, policy: &'a Policy) -> Option<Self> {
+        let primary = snapshot.primary.as_ref()?;
+        let seen = snapshot.servers.get(primary)?.answering()?;
+        Some(Self { snapshot, policy, spec: policy.semi_sync?, primary, seen })
+    }
+
+    /// Returns the persisted membership, if it belongs to the current primary.
+    pub(super) fn recorded(&self) -> Option<&'a Membership> {
+        self.snapshot.ledger.newest().filter(|known| known.source == *self.primary)
+    }
+
+    /// Returns the reachable direct replicas.
+    pub(super) fn answering(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a Observation)> {
+        self.replicas().filter_map(|(addr, state)| Some((addr, state.answering()?)))
+    }
+
+    /// Returns the unreachable direct replicas that were semi-sync replicas at their last probe.
+    pub(super) fn unreachable_semi_sync_replicas(&self) -> impl Iterator<Item = &'a ServerAddr> {
+        let acked = |state: &ServerState| state.last.as_ref().is_some_and(|seen| seen.semi_sync.acknowledges());
+        self.replicas().filter(move |(_, state)| state.answering().is_none() && acked(state)).map(|(addr, _)| addr)
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a ServerState)> + use<'a> {
+        let primary = self.primary;
+        self.snapshot.replicas_of(primary).into_iter()
+    }
+
+    /// Checks whether a replica's own probe shows that it sends ACKs to the primary.
+    pub(super) fn acknowledges(&self, seen: &Observation) -> bool {
+        seen.semi_sync.replica_active && self.receives(seen)
+    }
+
+    fn receives(&self, seen: &Observation) -> bool {
+        let mut channels = seen.channels.iter();
+        channels.any(|channel| {
+            channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(self.primary)
+        })
+    }
+
+    /// Counts the servers in `ackers` that send ACKs according to their own probes. If the primary lists its semi-sync
+    /// replicas, they must be on that list too.
+    pub(super) fn attached<'b>(&self, ackers: impl IntoIterator<Item = &'b ServerAddr>) -> usize {
+        let named = self.seen.semi_sync.source.as_ref().and_then(|source| source.replicas.as_ref());
+        let attached = |addr: &&ServerAddr| {
+            let seen = self.snapshot.servers.get(*addr).and_then(|state| state.answering());
+            seen.is_some_and(|seen| {
+                self.acknowledges(seen) && named.is_none_or(|named| named.contains(&seen.identity.uuid))
+            })
+        };
+        ackers.into_iter().filter(attached).count()
+    }
+
+    /// Checks whether `count` replicas can send as many ACKs as the spec requires.
+    pub(super) fn enough(&self, count: usize) -> bool {
+        u32::try_from(count).unwrap_or(u32::MAX) >= self.spec.acks
+    }
+
+    /// Selects the semi-sync replicas. Current and persisted ones are kept, even while briefly unreachable, unless
+    /// commits would block.
+    pub(super) fn choice(&self) -> Choice {
+        let kept: BTreeSet<_> = match self.recorded() {
+            Some(known) => known.ackers.clone(),
+            None => {
+                let here = self.answering().filter(|(_, seen)| self.acknowledges(seen)).map(|(addr, _)| addr);
+                here.chain(self.unreachable_semi_sync_replicas()).cloned().collect()
+            }
+        };
+        let here = |state: &ServerState| state.answering().is_some_and(|seen| self.receives(seen));
+        let soon = |addr: &ServerAddr, state: &ServerState| {
+            let away_ms = state.failing_since.map_or(0, |since| self.snapshot.at.since_ms(since));
+            kept.contains(addr) && away_ms < UNREACHABLE_MS
+        };
+        let present = self.choose(&kept, |addr, state| here(state) || soon(addr, state));
+        let serve = present.ackers.iter().filter(|addr| self.snapshot.servers.get(*addr).is_some_and(here)).count();
+        if self.enough(serve) || present.unmet.as_ref().is_some_and(Unmet::hopeless) {
+            return present;
+        }
+        let now = self.choose(&kept, |_, state| here(state));
+        let both: BTreeSet<_> = present.ackers.union(&now.ackers).cloned().collect();
+        let ackers = if self.covered(&both) { both } else { now.ackers };
+        Choice { ackers, unmet: now.unmet }
+    }
+
+    fn choose(&self, kept: &BTreeSet<ServerAddr>, who: impl Fn(&ServerAddr, &ServerState) -> bool) -> Choice {
+        let may = |addr: &ServerAddr, state| {
+            self.policy.exclusion_reason(addr).is_none() && !self.errant(addr) && who(addr, state)
+        };
+        let may = self.replicas().filter(|(addr, state)| may(addr, state));
+        let may: BTreeMap<_, _> = may.filter_map(|(addr, state)| Some((addr, state.last.as_ref()?))).collect();
+        choose((self.primary, self.seen), &may, kept, self.policy, self.spec)
+    }
+
+    /// Checks whether the primary and any `spec.acks` of the replicas in `ackers` span the required number of zones.
+    pub(super) fn covered(&self, ackers: &BTreeSet<ServerAddr>) -> bool {
+        let zone = |addr: &ServerAddr| candidate::facts_of(addr, self.snapshot.last(addr), self.policy).zone;
+        let zones: Vec<_> = ackers.iter().map(zone).collect();
+        cover(zones.iter().map(Option::as_deref), zone(self.primary).as_deref(), self.spec)
+    }
+
+    /// Returns the replicas other than the selected ones (`wanted`) that send ACKs, or would after reconnecting.
+    pub(super) fn strays(&self, wanted: &BTreeSet<ServerAddr>) -> Vec<(&'a ServerAddr, &'a Observation)> {
+        let acks = |seen: &Observation| seen.semi_sync.replica_active || seen.semi_sync.replica_enabled == Some(true);
+        let stray = |(addr, seen): &(&ServerAddr, &Observation)| !wanted.contains(*addr) && acks(seen);
+        self.answering().filter(stray).collect()
+    }
+
+    /// Returns why a replica should not be sending ACKs.
+    pub(super) fn why_unwanted(&self, addr: &ServerAddr, seen: &Observation) -> &'static str {
+        let errant = self.errant(addr).then_some("the server has errant transactions");
+        exclusion(addr, seen, self.policy).or(errant).unwrap_or("enough other replicas are selected")
+    }
+
+    /// Checks whether a server replicated directly from the primary at its last probe.
+    pub(super) fn is_direct(&self, server: &ServerAddr) -> bool {
+        self.replicas().any(|(addr, _)| addr == server)
+    }
+
+    /// Checks whether a server can no longer send ACKs to the primary, even with semi-sync enabled: it is reachable,
+    /// and has no source or replicates from another replica of the primary.
+    pub(super) fn has_left(&self, state: &ServerState) -> bool {
+        // Any other source does not qualify: the server may be repointed to the primary at any moment, with semi-sync
+        // still enabled.
+        let below = |source: &ServerAddr| source != self.primary && self.snapshot.leads_to(source, self.primary);
+        let elsewhere = |channel: &Channel| self.snapshot.source_of(channel).is_some_and(below);
+        state.answering().is_some_and(|seen| seen.channels.iter().all(elsewhere))
+    }
+
+    /// Checks whether at least `spec.acks` of the replicas in `ackers` have all of a server's transactions, except its
+    /// errant ones.
+    pub(super) fn copied(&self, state: &ServerState, ackers: &BTreeSet<ServerAddr>) -> bool {
+        let Some(seen) = state.answering().filter(|_| state.forgot.is_none()) else { return false };
+        let all = seen.total().subtract(&self.errant_on(state));
+        let has = |addr: &&ServerAddr| self.snapshot.last(addr).is_some_and(|seen| seen.total().contains(&all));
+        self.enough(ackers.iter().filter(has).count())
+    }
+
+    /// Checks whether a replica has errant transactions. It could not be promoted then, so its ACKs must not count.
+    fn errant(&self, addr: &ServerAddr) -> bool {
+        self.snapshot.servers.get(addr).is_some_and(|state| !self.errant_on(state).is_empty())
+    }
+
+    /// Returns the transactions of a replica that the primary lacks. Those that originate on the primary are ignored,
+    /// because it may still be committing them.
+    fn errant_on(&self, state: &ServerState) -> GtidSet {
+        self.seen.not_originated(&state.errant)
+    }
+}

@@ -1,0 +1,235 @@
+//! Plans the actions that bring semi-sync in line with the spec. Planning is level-triggered: each snapshot yields at
+//! most one action per server, and the next snapshot shows the result.
+//!
+//! The order keeps two invariants. A replica is added to the persisted membership before it may send ACKs. The primary
+//! is never configured to wait for more semi-sync replicas than are connected.
+
+use std::collections::BTreeSet;
+
+use super::{
+    context::Context,
+    selection::{Unmet, exclusion},
+};
+use crate::{
+    model::{
+        action::{Action, PlannedAction},
+        durability::source_side_on,
+        id::ServerAddr,
+        membership::Membership,
+        observation::{Observation, Receiver, SemiSyncSource},
+        pods,
+        policy::{Mode, Policy},
+        snapshot::{Reach, Snapshot},
+        version::Flavor,
+    },
+    rules::{Rule, holds},
+};
+
+/// Time for which commits must hang before apparently healthy semi-sync replicas are reconnected, in milliseconds.
+const STUCK_MS: u64 = 1000;
+/// Time for which a starting operator waits for the first probe of every server, in milliseconds.
+const FIRST_PROBES_MS: u64 = 2000;
+
+/// Changes needed to bring semi-sync in line with the spec.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Plan {
+    /// Membership to persist in place of the current one.
+    pub record: Option<Membership>,
+    /// Actions to run, at most one per server.
+    pub duties: Vec<PlannedAction>,
+}
+
+/// Computes the plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is not
+/// writable.
+#[must_use]
+pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
+    let Some(cx) = Context::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
+    if !cx.seen.settings.writable() {
+        return Plan { record: substitutes(&cx), duties: Vec::new() };
+    }
+    let choice = cx.choice();
+    if policy.maintenance.contains(cx.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
+        return Plan::default();
+    }
+    let (wanted, to_write) = (&choice.ackers, record(&cx, &choice.ackers));
+    let written = cx.recorded().filter(|known| **known == to_write);
+    let allowed = |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none();
+    let replicas = cx.answering().filter_map(|(addr, seen)| replica(&cx, wanted, addr, seen));
+    let mut duties: Vec<_> = replicas.chain(source(&cx, wanted)).filter(allowed).collect();
+    let persisted = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
+    let begins = |duty: &PlannedAction| {
+        matches!(duty.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. })
+    };
+    let waits = !persisted && duties.iter().any(begins);
+    if !persisted {
+        duties.retain(|duty| !begins(duty));
+    }
+    Plan { record: (waits || written.is_none()).then_some(to_write), duties }
+}
+
+/// Checks whether the first probes are still pending. Planning now could replace a semi-sync replica that responds a
+/// moment later.
+fn is_starting(snapshot: &Snapshot) -> bool {
+    let unknown = snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
+    unknown && snapshot.at.since_ms(snapshot.watching_since) < FIRST_PROBES_MS
+}
+
+/// Returns a membership with additional replicas, if a read-only primary has too few semi-sync replicas left to be made
+/// writable again.
+///
+/// No member is removed: only the primary's next commits show which replicas have everything that the old members
+/// acknowledged.
+fn substitutes(cx: &Context<'_>) -> Option<Membership> {
+    let opens = cx.policy.failover.read_only == Mode::Automatic && !cx.policy.maintenance.contains(cx.primary);
+    let known = cx.recorded().filter(|_| opens)?;
+    // Every member must be reachable. Otherwise a substitute would be assumed to have commits that only the unreachable
+    // member acknowledged.
+    let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
+    let below = cx.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
+    if !known.ackers.iter().all(responds) || cx.enough(below) {
+        return None;
+    }
+    let mut more = known.clone();
+    for addr in cx.choice().ackers.difference(&known.ackers) {
+        more.uuids.extend(pods::uuid(addr, true, Some(known), cx.snapshot, cx.policy));
+        more.ackers.insert(addr.clone());
+    }
+    (more != *known).then_some(more)
+}
+
+/// Returns the membership to persist: the selected replicas (`wanted`), and every previous member that is not proven to
+/// have stopped sending ACKs.
+fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
+    let known = cx.recorded();
+    let may_still = |addr: &&ServerAddr| {
+        let Some(state) = cx.snapshot.servers.get(*addr) else { return false };
+        let semi_sync = state.answering().map(|seen| &seen.semi_sync);
+        let begins = cx.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
+        let shows = semi_sync.is_none_or(|seen| seen.replica_active || seen.replica_enabled == Some(true));
+        // Keep a member until others have its transactions if it no longer replicates from the primary, because a
+        // failover would not consult it. On MariaDB this applies to every member, because the primary's position does
+        // not show which commits were confirmed.
+        let consulted = cx.is_direct(addr) && cx.seen.identity.version.flavor == Flavor::MySql;
+        let alone = !consulted && !cx.copied(state, wanted);
+        *addr != cx.primary && (begins || alone || shows && !cx.has_left(state))
+    };
+    // A semi-sync replica attached by a failover may become unreachable before the new primary has a persisted
+    // membership.
+    let away = cx.unreachable_semi_sync_replicas().filter(|_| known.is_none());
+    let before = known.iter().flat_map(|known| &known.ackers).chain(away).filter(may_still);
+    let ackers: BTreeSet<_> = wanted.iter().chain(before).cloned().collect();
+    let uuid = |addr: &ServerAddr| {
+        let here = wanted.contains(addr) || addr == cx.primary;
+        pods::uuid(addr, here, known, cx.snapshot, cx.policy)
+    };
+    Membership {
+        source: cx.primary.clone(),
+        acks: acks(cx, known),
+        uuids: ackers.iter().chain([cx.primary]).filter_map(uuid).collect(),
+        ackers,
+    }
+}
+
+/// Returns the wait count to persist. It is lowered before the primary's setting and raised after it, so it never
+/// exceeds the real one.
+fn acks(cx: &Context<'_>, known: Option<&Membership>) -> u32 {
+    let waits = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled).map(|source| source.wait_count);
+    let spec = cx.spec.acks;
+    match (known.map(|known| known.acks), waits) {
+        (_, None) => spec,
+        (Some(known), Some(waits)) if waits < spec => known.min(spec),
+        (None, Some(waits)) => waits.min(spec),
+        (Some(_), Some(_)) => spec,
+    }
+}
+
+fn replica(
+    cx: &Context<'_>,
+    wanted: &BTreeSet<ServerAddr>,
+    addr: &ServerAddr,
+    seen: &Observation,
+) -> Option<PlannedAction> {
+    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
+    let enabled = seen.semi_sync.replica_enabled;
+    if source_side_on(seen) && !seen.settings.writable() {
+        return duty(
+            Action::SemiSyncSource { on: false, wait_count: 0 },
+            "source-side semi-sync is enabled on a replica, where the applier thread would wait for ACKs",
+        );
+    }
+    let attached = cx.attached(wanted);
+    if !wanted.contains(addr) {
+        let acks = enabled == Some(true) || seen.semi_sync.replica_active;
+        let waits = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled);
+        let spared = waits.is_none_or(|source| cx.enough(attached) && at_least(attached, source.wait_count));
+        // Load missing plugins now, so that a later promotion of this replica does not have to.
+        let lacks_plugin = enabled.is_none() || seen.semi_sync.source.is_none();
+        return match () {
+            () if acks && spared => {
+                duty(Action::Acknowledge { on: false }, "the replica is not selected as a semi-sync replica")
+            }
+            () if lacks_plugin && exclusion(addr, seen, cx.policy).is_none() => load(addr),
+            () => None,
+        };
+    }
+    let source = cx.seen.semi_sync.source.as_ref()?;
+    let stuck = cx.snapshot.servers.get(cx.primary).and_then(|state| state.stuck_since);
+    let stuck = stuck.is_some_and(|since| cx.seen.at.since_ms(since) >= STUCK_MS);
+    let receives = cx.acknowledges(seen);
+    match enabled {
+        None => load(addr),
+        Some(false) => duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica"),
+        Some(true) if receives && stuck && source.clients < source.wait_count => duty(
+            Action::Acknowledge { on: true },
+            "commits on the primary are waiting, and this replica's semi-sync ACKs do not arrive",
+        ),
+        Some(true) if receives => seen.semi_sync.source.is_none().then(|| load(addr)).flatten(),
+        // The receiver may have been stopped on purpose. Leave it stopped until its ACKs are needed.
+        Some(true) if cx.enough(attached) && !runs(seen) => None,
+        Some(true) => {
+            duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica but sends no ACKs")
+        }
+    }
+}
+
+fn at_least(count: usize, least: u32) -> bool {
+    u32::try_from(count).unwrap_or(u32::MAX) >= least
+}
+
+fn runs(seen: &Observation) -> bool {
+    seen.channels.iter().any(|channel| channel.receiver == Receiver::Running)
+}
+
+fn load(addr: &ServerAddr) -> Option<PlannedAction> {
+    let reason = "the semi-sync plugins are not loaded";
+    Some(PlannedAction { server: addr.clone(), action: Action::LoadSemiSync, reason })
+}
+
+/// Returns the action needed on the primary, if any.
+fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedAction> {
+    let semi_sync = &cx.seen.semi_sync;
+    let duty = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });
+    let Some(found) = &semi_sync.source else { return load(cx.primary) };
+    let acks = cx.spec.acks;
+    let ready = cx.enough(cx.attached(wanted));
+    let shows_late = found.after_sync || !cx.seen.identity.version.has_semi_sync_wait_point();
+    let lasts = shows_late && found.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS;
+    let waits = found.enabled && found.wait_count == acks && found.wait_no_replica;
+    match (lasts && waits, ready) {
+        (true, _) => semi_sync.replica_enabled.is_none().then(|| load(cx.primary)).flatten(),
+        (false, true) => duty(
+            Action::LosslessSemiSync { acks, on: true },
+            "the primary's semi-sync settings differ from spec.durability",
+        ),
+        // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
+        // without an ACK.
+        (false, false) if found.enabled && !lasts => duty(
+            Action::LosslessSemiSync { acks, on: false },
+            "the primary's semi-sync timeout or wait point lets commits through without an ACK",
+        ),
+        (false, false) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,216 @@
+//! Selection of the semi-sync replicas. They must be promotable, and any W of them (the number of ACKs that a commit
+//! waits for) together with the primary must span the configured number of zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    failover::candidate,
+    model::{
+        id::ServerAddr,
+        observation::{GtidMode, Observation},
+        policy::{Policy, PromotionRule, SemiSync},
+        snapshot::{ServerState, Snapshot},
+    },
+    report::reason::Reason,
+};
+
+/// Semi-sync priority of a server whose query returns none. Higher priorities are selected first, and 0 is never
+/// selected.
+const PRIORITY: u32 = 1;
+
+/// Reason why the semi-sync settings in the spec cannot be met.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unmet {
+    /// The primary's version can wait for only one ACK.
+    #[error("the version of the primary {0} cannot wait for more than one semi-sync ACK; set durability.acks to 1")]
+    OneAckOnly(ServerAddr),
+    /// The primary's zone is unknown, so zones cannot be counted.
+    #[error(
+        "the zone of the primary {0} is unknown, and durability.zones requires it; set it in spec.servers or with \
+         queries.zone"
+    )]
+    ZoneUnknown(ServerAddr),
+    /// Too few replicas can send ACKs.
+    #[error("too few replicas can send semi-sync ACKs (required: {acks}, eligible: {can})")]
+    TooFew {
+        /// Number of replicas that can send ACKs.
+        can: usize,
+        /// Number of ACKs required.
+        acks: u32,
+    },
+    /// There are enough replicas, but in too few zones.
+    #[error(
+        "the eligible semi-sync replicas are in too few zones to guarantee that a confirmed write is in {zones} \
+         zones, including the primary's (durability.acks is {acks})"
+    )]
+    TooFewZones {
+        /// Number of ACKs required.
+        acks: u32,
+        /// Number of zones required.
+        zones: u32,
+    },
+}
+
+impl Unmet {
+    /// Returns the reason to use in a status condition.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::OneAckOnly(_) => "OneAckOnly",
+            Self::ZoneUnknown(_) => "ZoneUnknown",
+            Self::TooFew { .. } => Reason::TooFewAckers.name(),
+            Self::TooFewZones { .. } => "TooFewZones",
+        }
+    }
+
+    /// Checks whether the problem is with the primary, so that more or different replicas would not help.
+    #[must_use]
+    pub fn hopeless(&self) -> bool {
+        matches!(self, Self::OneAckOnly(_) | Self::ZoneUnknown(_))
+    }
+}
+
+/// Result of selecting the semi-sync replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Choice {
+    /// Selected replicas. There may be too few if `unmet` is set.
+    pub ackers: BTreeSet<ServerAddr>,
+    /// Reason why the spec cannot be met, if any.
+    pub unmet: Option<Unmet>,
+}
+
+/// Returns why a replica must not be a semi-sync replica, or `None` if it may be one.
+///
+/// An ACK is worthless if the replica cannot be promoted or may lose the transaction.
+#[must_use]
+pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Option<&'static str> {
+    let channel = seen.channels.first();
+    match () {
+        () if candidate::rule_of(addr, seen, policy) == PromotionRule::MustNot => Some("the promotion rule is MustNot"),
+        () if seen.facts.semi_sync_priority == Some(0) => Some("queries.semiSyncPriority returns 0"),
+        () if !seen.settings.log_bin || !seen.settings.log_replica_updates => {
+            Some("log_bin or log_replica_updates is disabled")
+        }
+        () if seen.settings.relay_log_recovery => {
+            Some("relay_log_recovery=ON would discard ACKed transactions after a crash")
+        }
+        () if seen.settings.gtid_mode != GtidMode::On || channel.is_some_and(|channel| !channel.auto_position) => {
+            Some("replication does not use GTID auto-positioning")
+        }
+        () if channel.is_some_and(|channel| channel.filtered) => Some("replication filters are set"),
+        () if channel.is_some_and(|channel| channel.delay_s > 0) => {
+            Some("replication is delayed (SOURCE_DELAY is set)")
+        }
+        () if seen.channels.len() > 1 || seen.is_multi_source() => {
+            Some("the server has more than one replication source")
+        }
+        () => None,
+    }
+}
+
+/// Returns the reachable replicas that currently send ACKs to `source`.
+#[must_use]
+pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
+    let acks = |state: &ServerState| state.answering().is_some_and(|seen| seen.semi_sync.acknowledges());
+    let replicas = snapshot.replicas_of(source).into_iter().filter(|(_, state)| acks(state));
+    replicas.map(|(addr, _)| addr.clone()).collect()
+}
+
+/// Selects the semi-sync replicas of `source` from `replicas`. Among replicas of equal rank, the current semi-sync
+/// replicas (`kept`) are preferred.
+#[must_use]
+pub fn choose(
+    (source, seen): (&ServerAddr, &Observation),
+    replicas: &BTreeMap<&ServerAddr, &Observation>,
+    kept: &BTreeSet<ServerAddr>,
+    policy: &Policy,
+    spec: SemiSync,
+) -> Choice {
+    let none = |unmet| Choice { ackers: BTreeSet::new(), unmet: Some(unmet) };
+    if spec.acks > 1 && !seen.identity.version.has_semi_sync_count() {
+        return none(Unmet::OneAckOnly(source.clone()));
+    }
+    let own = candidate::facts_of(source, Some(seen), policy).zone;
+    if spec.zones > 1 && own.is_none() {
+        return none(Unmet::ZoneUnknown(source.clone()));
+    }
+    let zoned = spec.zones > 1;
+    let fit = replicas.iter().filter(|(addr, seen)| exclusion(addr, seen, policy).is_none());
+    let placed = fit.filter_map(|(addr, seen)| {
+        let zone = candidate::facts_of(addr, Some(seen), policy).zone;
+        (!zoned || zone.is_some()).then(|| Eligible { addr, rank: rank(addr, seen, kept, policy), zone })
+    });
+    let mut eligible: Vec<_> = placed.collect();
+    eligible.sort_by(|left, right| left.rank.cmp(&right.rank));
+    if zoned {
+        spread(&mut eligible, own.as_deref());
+    }
+    let target = usize::try_from(spec.acks).unwrap_or(usize::MAX).saturating_add(1);
+    let mut chosen: Vec<&Eligible<'_>> = Vec::new();
+    for replica in &eligible {
+        chosen.push(replica);
+        if chosen.len() > target || !cover(chosen.iter().map(|replica| replica.zone.as_deref()), own.as_deref(), spec) {
+            chosen.pop();
+        }
+    }
+    let enough = |count: usize| u32::try_from(count).unwrap_or(u32::MAX) >= spec.acks;
+    let unmet = match () {
+        () if enough(chosen.len()) => None,
+        () if enough(eligible.len()) => Some(Unmet::TooFewZones { acks: spec.acks, zones: spec.zones }),
+        () => Some(Unmet::TooFew { can: eligible.len(), acks: spec.acks }),
+    };
+    Choice { ackers: chosen.into_iter().map(|replica| replica.addr.clone()).collect(), unmet }
+}
+
+/// Checks whether the primary and any `spec.acks` of the semi-sync replicas span enough zones. `ackers` yields each
+/// replica's zone.
+///
+/// The worst case takes its ACKs first from the primary's zone `own`, and then from whole zones in order of decreasing
+/// size.
+#[must_use]
+pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str>, spec: SemiSync) -> bool {
+    if spec.zones <= 1 {
+        return true;
+    }
+    let (mut in_own_zone, mut by_zone) = (0_u32, BTreeMap::<Option<&str>, u32>::new());
+    for zone in ackers {
+        let count = if zone.is_none() || zone == own { &mut in_own_zone } else { by_zone.entry(zone).or_default() };
+        *count = count.saturating_add(1);
+    }
+    let mut fullest: Vec<_> = by_zone.into_values().collect();
+    fullest.sort_unstable();
+    let few = usize::try_from(spec.zones.saturating_sub(2)).unwrap_or(usize::MAX);
+    in_own_zone.saturating_add(fullest.into_iter().rev().take(few).sum()) < spec.acks
+}
+
+/// A replica that is eligible to send ACKs.
+struct Eligible<'a> {
+    addr: &'a ServerAddr,
+    rank: Rank<'a>,
+    zone: Option<String>,
+}
+
+/// Sort key, best first: priority (inverted), promotion rule, already a semi-sync replica, address.
+type Rank<'a> = (u32, PromotionRule, bool, &'a ServerAddr);
+
+fn rank<'a>(addr: &'a ServerAddr, seen: &Observation, kept: &BTreeSet<ServerAddr>, policy: &Policy) -> Rank<'a> {
+    let priority = seen.facts.semi_sync_priority.unwrap_or(PRIORITY);
+    (u32::MAX - priority, candidate::rule_of(addr, seen, policy), !kept.contains(addr), addr)
+}
+
+/// Sorts the replicas round-robin by zone, with the primary's zone last. Greedy selection in this order then yields the
+/// largest valid set.
+fn spread(eligible: &mut [Eligible<'_>], own: Option<&str>) {
+    let mut filled = BTreeMap::<Option<String>, usize>::new();
+    let mut level = |zone: &Option<String>| {
+        let count = filled.entry(zone.clone()).or_default();
+        *count = count.saturating_add(1);
+        *count
+    };
+    let levels: BTreeMap<ServerAddr, usize> =
+        eligible.iter().map(|replica| (replica.addr.clone(), level(&replica.zone))).collect();
+    eligible.sort_by_key(|replica| (replica.zone.as_deref() == own, levels.get(replica.addr).copied()));
+}
+
+#[cfg(test)]
+mod tests;

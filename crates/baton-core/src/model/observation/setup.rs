@@ -1,0 +1,167 @@
+//! The configuration of a server and its channels that decides whether a failover can work.
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Downstream, Filters};
+use crate::model::time::Mono;
+
+/// Configuration of one server. The default describes a server with nothing unusual.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    /// The configuration has not been read yet.
+    pub pending: bool,
+    /// Server-wide filters.
+    pub filters: Filters,
+    /// The server shows its `replicate_*` filters only on a channel (MySQL 5.6 and 5.7).
+    pub hides_filters: bool,
+    /// The applier skips errors, so the server can have all GTIDs and still have different data.
+    pub skips_errors: bool,
+    /// The server has no TLS certificate.
+    pub no_tls: bool,
+    /// `require_secure_transport` is on.
+    pub requires_tls: bool,
+    /// Length of the host name that replicas are pointed at.
+    pub host_len: usize,
+    /// The DNS name in the server's certificate, if its address is an IP address.
+    pub certificate_name: Option<String>,
+    /// A channel applies transactions as a `PRIVILEGE_CHECKS_USER`, which may have no rights on Baton's schema.
+    pub restricted_applier: bool,
+    /// A channel has no stored account: it was given to `START REPLICA`, and is forgotten when the receiver stops.
+    pub unstored_account: bool,
+    /// The reason why a stopped receiver might not start again.
+    pub restart_risk: Option<String>,
+    /// Results of logging in to this server with the replication accounts.
+    pub logins: Vec<Login>,
+    /// Channels that Baton can recreate on another server, password included.
+    pub portable_channels: BTreeSet<String>,
+    /// Scheduled events.
+    pub events: Events,
+    /// Privileges that Baton's account lacks for something other than the failover itself.
+    pub optional_rights: Vec<String>,
+    /// The connection that holds the owner lock for another `MysqlCluster`.
+    pub other_owner: Option<u64>,
+    /// A lock that keeps the server from committing.
+    pub lock: Option<Lock>,
+    /// Hosts of clients that read the binary log and are not replicas.
+    pub binlog_readers: BTreeSet<String>,
+    /// The replicas in `SHOW REPLICAS`. Read only where the process list cannot distinguish replicas from binlog
+    /// readers.
+    pub registered: Option<Vec<Downstream>>,
+    /// The TLS error because of which Baton's connections fell back to plaintext.
+    pub tls_fallback: Option<String>,
+    /// Start time of the server process in Unix seconds. Read on MariaDB only.
+    pub started: Option<u64>,
+    /// The server's `Uptime` in seconds at the first probe on this connection, and the time of that probe.
+    #[serde(skip)]
+    pub uptime: Option<(u64, Mono)>,
+}
+
+impl Setup {
+    /// The server's uptime at `now`, in seconds.
+    pub fn uptime_s(&self, now: Mono) -> Option<u64> {
+        self.uptime.map(|(seconds, at)| seconds.saturating_add(now.since_ms(at) / 1000))
+    }
+}
+
+/// Configuration of one channel.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChannelSetup {
+    /// The replication user. Empty if the account was given to `START REPLICA` and the receiver has stopped since.
+    pub user: Option<String>,
+    /// MariaDB's `Master_Server_Id`: 0 until the first connection after a start, and stale after `CHANGE MASTER`.
+    pub source_server_id: Option<u32>,
+    /// The channel checks the host name in the source's certificate.
+    pub verifies_host: bool,
+    /// Filters of this channel.
+    pub filters: Filters,
+}
+
+/// The result of logging in with one replication account.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Login {
+    /// The user name.
+    pub user: String,
+    /// The account is the Secret's. Otherwise it was read from a replica's channel.
+    pub from_secret: bool,
+    /// The reason why the account cannot replicate from this server; `None` if it can.
+    pub refusal: Option<String>,
+    /// Another server accepted the account. Without that, a refusal may only mean that the account is limited to the
+    /// replicas' hosts.
+    pub accepted_elsewhere: bool,
+}
+
+/// Schema and name of a scheduled event.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct EventName {
+    /// The schema.
+    pub schema: String,
+    /// The name.
+    pub name: String,
+}
+
+impl fmt::Display for EventName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.schema, self.name)
+    }
+}
+
+/// The scheduled events of a server, by status.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Events {
+    /// `event_scheduler` is `ON`.
+    pub scheduler: bool,
+    /// Events with status `ENABLED`.
+    pub enabled: BTreeSet<EventName>,
+    /// Events with status `DISABLED`.
+    pub disabled: BTreeSet<EventName>,
+    /// Events that arrived by replication, which hides whether they are enabled on their source.
+    pub replica_side_disabled: BTreeSet<EventName>,
+}
+
+/// A lock that keeps a server from committing or from stopping its applier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lock {
+    /// `FLUSH TABLES WITH READ LOCK`, with the connection that holds it where the server shows that.
+    GlobalRead(Option<u64>),
+    /// `LOCK INSTANCE FOR BACKUP`, with the connection that holds it.
+    Instance(u64),
+    /// The applier waits for a table that another session has locked.
+    Table,
+}
+
+impl Lock {
+    /// Whether commits wait for it. A backup's instance lock only blocks DDL and `STOP REPLICA`.
+    #[must_use]
+    pub fn blocks_commits(self) -> bool {
+        !matches!(self, Self::Instance(_))
+    }
+}
+
+impl fmt::Display for Lock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::GlobalRead(Some(id)) => {
+                write!(
+                    f,
+                    "connection {id} holds FLUSH TABLES WITH READ LOCK; wait until it is released, or run KILL \
+                     {id}"
+                )
+            }
+            Self::GlobalRead(None) => f.write_str(
+                "a session holds FLUSH TABLES WITH READ LOCK or a backup lock; wait until it is released, or find the \
+                 session with SHOW PROCESSLIST",
+            ),
+            Self::Instance(id) => {
+                write!(f, "connection {id} holds LOCK INSTANCE FOR BACKUP; wait until it is released, or run KILL {id}")
+            }
+            Self::Table => f.write_str(
+                "the applier thread waits for a table metadata lock; find the session that holds it with SHOW \
+                 PROCESSLIST",
+            ),
+        }
+    }
+}

@@ -1,0 +1,518 @@
+//! Predicts the failover that would happen if the primary died now, by running the candidate selection on the current
+//! snapshot.
+//!
+//! The prediction is always computed, so that users can see before a failure what Baton would do and what would be lost
+//! (I11).
+
+mod risks;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::risks::Plan;
+use super::reason::Reason;
+use crate::{
+    failover::{
+        candidate::{self, Chosen, NoCandidate, SelectionInput},
+        hook::{Event, HookSpec},
+        recovery::{CandidateRecord, Loss, Verdict},
+    },
+    maintain::semi_sync::selection,
+    model::{
+        durability::{Durability, trusted_replicas},
+        gtid::GtidSet,
+        id::ServerAddr,
+        observation::{Channel, Observation, Receiver},
+        policy::{DataLoss, Mode, Policy},
+        snapshot::{ServerState, Snapshot},
+    },
+};
+
+/// Lag from which a replica counts as having a backlog, not just transactions in transit, in seconds.
+const LAG_S: u64 = 10;
+
+/// The predicted result of a failover that starts now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readiness {
+    /// Whether the failover would succeed.
+    pub ready: bool,
+    /// Machine-readable reason, as in a Kubernetes condition.
+    pub reason: &'static str,
+    /// Human-readable explanation.
+    pub message: String,
+    /// The part of `message` that describes what would be lost. `None` unless the failover would succeed.
+    pub lost: Option<String>,
+    /// The server that would be promoted.
+    pub would_promote: Option<ServerAddr>,
+    /// Every candidate, with its verdict and reason.
+    pub candidates: Vec<CandidateRecord>,
+}
+
+impl Readiness {
+    fn no(reason: &'static str, message: String, candidates: Vec<CandidateRecord>) -> Self {
+        Self { ready: false, reason, message, lost: None, would_promote: None, candidates }
+    }
+
+    /// Returns the readiness for the case that no failover record can be created, for the given reason.
+    #[must_use]
+    pub fn barred(self, reason: &str) -> Self {
+        if self.begins() { Self::no("RecordForbidden", reason.to_owned(), self.candidates) } else { self }
+    }
+
+    /// Returns the readiness after considering hooks. A mandatory `PreFailover` hook that can never run vetoes every
+    /// failover.
+    #[must_use]
+    pub fn refused_by(self, hooks: &[HookSpec]) -> Self {
+        let refuses = |hook: &&HookSpec| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
+        let never = hooks.iter().filter(refuses).find_map(|hook| Some((&hook.name, hook.never.as_ref()?)));
+        let Some((name, reason)) = never.filter(|_| self.begins()) else { return self };
+        Self::no(
+            "HookRefuses",
+            format!("the PreFailover hook {name} can never run, and its failure aborts every failover: {reason}"),
+            self.candidates,
+        )
+    }
+
+    /// Returns whether a failover would start. It might still have to wait before a server is promoted.
+    #[must_use]
+    pub fn begins(&self) -> bool {
+        self.ready || Reason::TooFewAckers.is(self.reason) || risks::REASONS.iter().any(|risk| risk.is(self.reason))
+    }
+
+    /// Whether a failover would begin and then wait before the new primary can commit.
+    #[must_use]
+    pub fn waits(&self) -> bool {
+        Reason::TooFewAckers.is(self.reason) || Reason::Locked.is(self.reason)
+    }
+
+    /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
+    #[must_use]
+    pub fn lost(&self) -> Option<&str> {
+        self.lost.as_deref()
+    }
+
+    /// Returns whether the user's settings or the cooldown block an automatic failover.
+    #[must_use]
+    pub fn held_back(&self) -> bool {
+        self.unwanted() || Reason::Blocked.is(self.reason)
+    }
+
+    /// Returns whether the user has disabled automatic failover, by a pause, `DetectOnly` or maintenance of the
+    /// primary.
+    #[must_use]
+    pub fn unwanted(&self) -> bool {
+        Reason::disables_failover(self.reason)
+    }
+}
+
+/// Predicts a failover from the snapshot. `blocked` is the reason why a cooldown blocks automatic failover, if one
+/// does.
+#[must_use]
+pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
+    let Some(primary) = primary else {
+        return Readiness::no("NoPrimary", "Baton has not identified a primary".to_owned(), Vec::new());
+    };
+    let durability = Durability::found(snapshot, primary);
+    let old = snapshot.last(primary);
+    let replicas = arrived(snapshot, primary);
+    let ballot = SelectionInput {
+        old_primary: primary,
+        old_uuid: old.map(|seen| seen.identity.uuid.as_str()),
+        old,
+        old_set: old.map(|seen| &seen.executed),
+        replicas: &replicas,
+        absent: &snapshot.absent_replicas_of(primary),
+        rejected: &BTreeMap::new(),
+        chosen_before: &BTreeSet::new(),
+        wanted: None,
+        policy,
+        semi_sync: durability.wait_count > 0 || policy.semi_sync.is_some(),
+        lossless: durability.lossless,
+    };
+    let hangs = |chosen: &Chosen| too_few(chosen, snapshot, &replicas, &durability, policy).is_some();
+    let (decision, _) = candidate::decide_acked(&ballot, hangs);
+    let trusted = trusted_replicas(snapshot, replicas.keys());
+    let lost: Vec<_> = replicas.keys().filter(|addr| !trusted.contains(addr)).collect();
+    let fence = durability.fenced_by(trusted.iter().copied());
+    let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+    let candidates = with_stable_reasons(decision.candidates, &replicas, policy);
+    let plan = |chosen: &Chosen| {
+        let chosen = replicas.get_key_value(&chosen.server)?;
+        Some(Plan {
+            old: old.map(|seen| (primary, seen)),
+            chosen,
+            replicas: &replicas,
+            durability: &durability,
+            policy,
+        })
+    };
+    match decision.outcome {
+        _ if let Some((reason, message)) = disabled(primary, policy) => {
+            Readiness::no(reason.name(), message, candidates)
+        }
+        _ if let Some((server, connection)) = snapshot.other_owner() => {
+            Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
+        }
+        _ if blocked.is_some() => {
+            Readiness::no(Reason::Blocked.name(), blocked.unwrap_or_default().to_owned(), candidates)
+        }
+        Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
+            let message = cannot_fence_message(&durability, &trusted, &lost);
+            Readiness::no("CannotFence", message, candidates)
+        }
+        // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
+        // determine the loss.
+        Err(NoCandidate::KnownLoss(_)) if !responds => ready(&durability, None, candidates),
+        Err(NoCandidate::KnownLoss(_)) => {
+            let message = "a failover would be refused, because no eligible replica has received all of the primary's \
+                 transactions";
+            Readiness::no("NoCandidate", message.to_owned(), candidates)
+        }
+        Err(reason @ NoCandidate::MayLose) => Readiness::no("MayLose", reason.to_string(), candidates),
+        Err(reason) => Readiness::no("NoCandidate", reason.to_string(), candidates),
+        Ok(chosen) => {
+            let shortage = too_few(&chosen, snapshot, &replicas, &durability, policy);
+            with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
+        }
+    }
+}
+
+/// Returns the reason and the message if the user has disabled automatic failover.
+fn disabled(primary: &ServerAddr, policy: &Policy) -> Option<(Reason, String)> {
+    let (reason, cause) = match () {
+        () if policy.paused => (Reason::Paused, "the cluster is paused".to_owned()),
+        () if policy.failover.mode == Mode::DetectOnly => {
+            (Reason::DetectOnly, "failover.mode is DetectOnly".to_owned())
+        }
+        () if policy.maintenance.contains(primary) => {
+            (Reason::Maintenance, format!("the primary {primary} is under maintenance"))
+        }
+        () => return None,
+    };
+    Some((reason, format!("automatic failover is disabled, because {cause}")))
+}
+
+/// Reduces the reason of each eligible candidate to its promotion rule, because the number of unapplied transactions
+/// changes with every probe.
+fn with_stable_reasons(
+    mut candidates: Vec<CandidateRecord>,
+    replicas: &BTreeMap<ServerAddr, Observation>,
+    policy: &Policy,
+) -> Vec<CandidateRecord> {
+    for record in &mut candidates {
+        if let Some(seen) = replicas.get(&record.server).filter(|_| record.verdict != Verdict::Excluded) {
+            // The best candidate is named even if no failover would start, so the reason does not promise a promotion.
+            let standing = if record.verdict == Verdict::Chosen { "best candidate, with " } else { "" };
+            record.reason = format!("{standing}promotion rule {:?}", candidate::rule_of(&record.server, seen, policy));
+        }
+    }
+    candidates
+}
+
+/// Turns `ready` into a not-ready result if the plan has a risk, or if there are too few semi-sync replicas
+/// (`shortage`).
+fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
+    if let Some(shortage) = shortage {
+        let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();
+        return Readiness::no(Reason::TooFewAckers.name(), shortage + &cause, ready.candidates);
+    }
+    let Some(plan) = plan else { return ready };
+    if let Some((reason, message)) = plan.risk() {
+        return Readiness { ready: false, reason: reason.name(), message, lost: None, ..ready };
+    }
+    let filters = plan.chosen.1.filters();
+    if !filters.is_empty() {
+        let exception = format!(", apart from rows that the new primary's replication filters drop ({filters})");
+        ready.message += &exception;
+        ready.lost = ready.lost.map(|lost| lost + &exception);
+    }
+    ready
+}
+
+/// Returns the reason why commits on the chosen server would wait forever for ACKs. Returns `None` if enough other
+/// replicas can send ACKs or if none are needed. A recovery makes the same check after choosing.
+fn too_few(
+    chosen: &Chosen,
+    snapshot: &Snapshot,
+    replicas: &BTreeMap<ServerAddr, Observation>,
+    durability: &Durability,
+    policy: &Policy,
+) -> Option<String> {
+    if durability.wait_count == 0 || policy.failover.data_loss == Some(DataLoss::Accept) {
+        return None;
+    }
+    let seen = replicas.get(&chosen.server)?;
+    let have = seen.total().union(&chosen.set);
+    let follows = |(addr, replica): &(&ServerAddr, &Observation)| {
+        let other = **addr != chosen.server && !policy.rebuilding.contains(*addr);
+        let blank = policy.exclusion_reason(addr).is_some() && replica.blank(&have);
+        other && !blank && candidate::cannot_follow(replica, seen, &have).is_none()
+    };
+    let others: BTreeMap<_, _> = replicas.iter().filter(follows).collect();
+    let (must, can) = match policy.semi_sync {
+        Some(spec) => {
+            let spec = spec.on(seen.identity.version);
+            let fit = others.into_iter().filter(|(addr, seen)| {
+                policy.exclusion_reason(addr).is_none() && seen.semi_sync.replica_enabled.is_some()
+            });
+            let choice = selection::choose((&chosen.server, seen), &fit.collect(), &durability.ackers, policy, spec);
+            (spec.acks, choice.ackers.len())
+        }
+        None => {
+            let below = selection::below(snapshot, &chosen.server);
+            let there = below.iter().filter(|addr| !replicas.contains_key(*addr)).count();
+            let known = others.keys().filter(|addr| durability.ackers.contains(**addr)).count();
+            (durability.wait_count, known.saturating_add(there))
+        }
+    };
+    let missing = usize::try_from(must).is_ok_and(|must| can < must);
+    missing.then(|| {
+        format!(
+            "a failover would choose {} and then wait, because too few other replicas could send it semi-sync \
+             ACKs (required: {must}, available: {can})",
+            chosen.server
+        )
+    })
+}
+
+/// Formats the message for a primary that could not be fenced. Of the responding replicas, those in `trusted` count if
+/// they are semi-sync replicas, and those in `lost` do not count because they lost data.
+fn cannot_fence_message(durability: &Durability, trusted: &[&ServerAddr], lost: &[&ServerAddr]) -> String {
+    let need = durability.fence_needs();
+    let have = trusted.iter().filter(|addr| durability.ackers.contains(**addr)).count();
+    let message = format!(
+        "the primary could not be fenced, because too few of its semi-sync replicas respond (required: {need}, \
+         responding: {have})"
+    );
+    if lost.is_empty() {
+        return message;
+    }
+    let lost: Vec<_> = lost.iter().map(ToString::to_string).collect();
+    format!(
+        "{message}; not counted because of lost transactions that no other replica is known to have: {}",
+        lost.join(", ")
+    )
+}
+
+/// Returns the responding direct replicas of a server, in the state that they will have once the transactions in
+/// transit have arrived.
+pub(crate) fn arrived(snapshot: &Snapshot, source: &ServerAddr) -> BTreeMap<ServerAddr, Observation> {
+    let sent = snapshot.last(source).map(|seen| sent(snapshot, source, seen));
+    let answering = |state: &ServerState| Some(caught_up(snapshot, state.answering()?, (source, sent.as_ref()?)));
+    let answering = |state: &ServerState| answering(state).or_else(|| state.answering().cloned());
+    let replicas = snapshot.replicas_of(source).into_iter();
+    replicas.filter_map(|(addr, state)| Some((addr.clone(), answering(state)?))).collect()
+}
+
+/// Returns all transactions that the primary is known to have: its executed set, plus transactions originating on it
+/// that its replicas showed in later probes.
+fn sent(snapshot: &Snapshot, primary: &ServerAddr, old: &Observation) -> GtidSet {
+    let members = snapshot.replicas_of(primary);
+    let seen = members.iter().filter_map(|(_, state)| state.answering());
+    let shown = seen.flat_map(|seen| seen.channels.iter().map(|channel| &channel.received).chain([&seen.executed]));
+    shown.fold(old.executed.clone(), |sent, set| sent.union(&old.originated(set)))
+}
+
+/// Returns the observation of a replica as it will be once the transactions in transit have arrived. Those transactions
+/// are irrelevant to the prediction, and would change it with every commit.
+fn caught_up(snapshot: &Snapshot, seen: &Observation, (primary, sent): (&ServerAddr, &GtidSet)) -> Observation {
+    let mut seen = seen.clone();
+    let of_primary = |channel: &&mut Channel| snapshot.source_of(channel) == Some(primary);
+    let Some(channel) = seen.channels.iter_mut().find(of_primary) else { return seen };
+    if channel.receiver == Receiver::Running {
+        channel.received = channel.received.union(sent);
+    }
+    if channel.applier_running && channel.seconds_behind.is_none_or(|lag_s| lag_s < LAG_S) {
+        channel.read_position.clone_from(&channel.applied_position);
+        seen.executed = seen.executed.union(&channel.received);
+        channel.applied = channel.applied.take().map(|applied| applied.union(&channel.received));
+    }
+    seen
+}
+
+fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<CandidateRecord>) -> Readiness {
+    let (best, loss) = chosen.map(|chosen| (chosen.server, chosen.loss)).unzip();
+    let successor = best.as_ref().map_or_else(|| "the most advanced replica".to_owned(), ToString::to_string);
+    let lost = match (loss, durability.wait_count, durability.lossless) {
+        (Some(Loss::AtLeast(_)), ..) => "transactions that this replica has not received would be lost",
+        (_, 0, _) => "replication is asynchronous, so transactions that no replica has received would be lost",
+        (Some(Loss::Unknown), _, true) => {
+            "the primary does not show whether it has the same replication filters as its replicas; no confirmed \
+             write would be lost"
+        }
+        (_, _, true) => "no confirmed write would be lost",
+        (_, _, false) => {
+            "no confirmed write would be lost, unless semi-sync has fallen back to asynchronous replication by then"
+        }
+    };
+    Readiness {
+        ready: true,
+        reason: "Ready",
+        message: format!("{successor} would be promoted; {lost}"),
+        lost: Some(lost.to_owned()),
+        would_promote: best,
+        candidates,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        model::{observation::FailureKind, policy::DataLoss},
+        testing::snapshot::{Cluster, addr, policy, transactions},
+    };
+
+    fn assess_now(cluster: &mut Cluster, policy: &Policy) -> Readiness {
+        assess(&cluster.look(), Some(&addr("p")), policy, None)
+    }
+
+    /// Sets the primary to `last` transactions, with its replicas a few behind.
+    fn busy(cluster: &mut Cluster, last: u64) {
+        cluster.server("p").observation.executed = transactions(1, last);
+        for (name, behind) in [("r1", last % 3), ("r2", last % 2)] {
+            let seen = &mut cluster.server(name).observation;
+            seen.executed = transactions(1, last - 5 - behind);
+            seen.channels[0].received = transactions(1, last - behind);
+        }
+    }
+
+    #[test]
+    fn readiness_is_stable_under_write_load() {
+        for semi_sync in [false, true] {
+            let mut cluster = Cluster::primary_and_replicas(2);
+            if semi_sync {
+                cluster.semi_sync(1);
+            }
+            let first = assess_now(&mut cluster, &policy());
+            let lost = if semi_sync { "no confirmed write" } else { "that no replica has received" };
+            assert!(first.ready && first.message.contains(lost), "{first:?}");
+            assert!(first.lost().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)), "{first:?}");
+            for last in 200..206 {
+                busy(&mut cluster, last);
+                assert_eq!(assess_now(&mut cluster, &policy()), first);
+            }
+        }
+    }
+
+    #[test]
+    fn readiness_does_not_depend_on_probe_order() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let first = assess_now(&mut cluster, &policy());
+        for (ahead, behind, more) in [("r1", "r2", 0), ("r2", "r1", 10)] {
+            for (name, last) in [("p", 200 + more), (ahead, 202 + more), (behind, 201 + more)] {
+                let seen = &mut cluster.server(name).observation;
+                seen.executed = transactions(1, last);
+                seen.channels.iter_mut().for_each(|channel| channel.received = transactions(1, last));
+            }
+            assert_eq!(assess_now(&mut cluster, &policy()), first, "{ahead} was probed last");
+        }
+    }
+
+    #[test]
+    fn replica_with_a_stopped_receiver_counts_as_missing_transactions() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.semi_sync(1);
+        cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+        cluster.server("p").observation.executed = transactions(1, 105);
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 0;
+        let found = assess_now(&mut cluster, &policy());
+        assert_eq!((found.ready, found.reason), (false, "NoCandidate"), "{found:?}");
+        let mut accept = policy();
+        accept.failover.data_loss = Some(DataLoss::Accept);
+        let found = assess_now(&mut cluster, &accept);
+        assert!(found.ready && found.message.contains("has not received would be lost"), "{found:?}");
+    }
+
+    #[test]
+    fn relay_log_backlog_prevents_readiness_only_with_relay_log_refuse() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let seen = &mut cluster.server("r1").observation;
+        (seen.executed, seen.channels[0].seconds_behind) = (transactions(1, 50), Some(600));
+        assert!(assess_now(&mut cluster, &policy()).ready, "a failover would wait for the relay log");
+        let mut refuse = policy();
+        refuse.promotion.relay_log = crate::model::policy::RelayLog::Refuse;
+        let found = assess_now(&mut cluster, &refuse);
+        assert!(!found.ready && found.candidates[0].reason.contains("relayLog is Refuse"), "{found:?}");
+    }
+
+    /// A replica of the future primary can send ACKs to it immediately.
+    #[test]
+    fn semi_sync_shortage_is_reported_and_replicas_of_the_candidate_count() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.semi_sync(1);
+        let found = assess_now(&mut cluster, &policy());
+        assert_eq!((found.ready, found.begins(), found.reason), (false, true, "TooFewAckers"), "{found:?}");
+        cluster.add("below");
+        cluster.follow("below", "r1");
+        cluster.semi_sync(1);
+        // The primary counts only its direct semi-sync replica.
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
+        let found = assess_now(&mut cluster, &policy());
+        assert_eq!(found.would_promote, Some(addr("r1")), "{found:?}");
+    }
+
+    #[test]
+    fn only_semi_sync_replicas_count_as_responding_when_the_primary_cannot_be_fenced() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.semi_sync(1);
+        let asynchronous = &mut cluster.server("r3").observation.semi_sync;
+        (asynchronous.replica_enabled, asynchronous.replica_active) = (Some(false), false);
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 2;
+        cluster.look();
+        cluster.fail("r2", crate::model::observation::FailureKind::Refused);
+        let found = assess_now(&mut cluster, &policy());
+        assert_eq!(found.reason, "CannotFence");
+        assert!(found.message.ends_with("(required: 2, responding: 1)"), "{found:?}");
+    }
+
+    #[test]
+    fn every_excluded_server_is_listed_with_its_reason() {
+        let mut cluster = Cluster::primary_and_replicas(5);
+        cluster.server("r1").observation.settings.log_bin = false;
+        cluster.look();
+        cluster.fail("r2", FailureKind::Refused);
+        let mut policy = policy();
+        policy.maintenance.insert(addr("r3"));
+        policy.rebuilding.insert(addr("r5"));
+        let found = assess_now(&mut cluster, &policy);
+        let reasons: Vec<_> =
+            found.candidates.iter().map(|one| format!("{} {}", one.server.host(), one.reason)).collect();
+        assert_eq!(found.would_promote, Some(addr("r4")));
+        assert_eq!(
+            reasons,
+            [
+                "r4 best candidate, with promotion rule Neutral".to_owned(),
+                "r1 binary logging is disabled (log_bin=OFF)".to_owned(),
+                "r2 the server does not respond: refused".to_owned(),
+                "r3 the server is under maintenance".to_owned(),
+                "r5 the server is being rebuilt".to_owned(),
+            ]
+        );
+    }
+
+    #[test]
+    fn reason_names_what_blocks_a_failover() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let reason = |cluster: &mut Cluster, policy: &Policy| assess_now(cluster, policy).reason;
+        let with = |change: fn(&mut Policy)| {
+            let mut policy = policy();
+            change(&mut policy);
+            policy
+        };
+        assert_eq!(reason(&mut cluster, &with(|policy| policy.paused = true)), "Paused");
+        let detect_only = with(|policy| policy.failover.mode = Mode::DetectOnly);
+        assert_eq!(reason(&mut cluster, &detect_only), "DetectOnly");
+        let resting = with(|policy| policy.maintenance.extend([addr("p")]));
+        assert_eq!(reason(&mut cluster, &resting), "Maintenance");
+        let blocked = assess(&cluster.look(), Some(&addr("p")), &policy(), Some("shop-1 started a cooldown"));
+        assert_eq!((blocked.reason, blocked.message.as_str()), ("Blocked", "shop-1 started a cooldown"));
+        assert_eq!(assess(&cluster.look(), None, &policy(), None).reason, "NoPrimary");
+        let refuse = with(|policy| policy.failover.data_loss = Some(DataLoss::Refuse));
+        assert_eq!(reason(&mut cluster, &refuse), "MayLose", "replication is asynchronous");
+        cluster.semi_sync(1);
+        assert_eq!(reason(&mut cluster, &refuse), "TooFewAckers", "no semi-sync replica would be left for r1");
+        cluster.fail("r1", FailureKind::Silent);
+        assert_eq!(reason(&mut cluster, &policy()), "NoCandidate");
+    }
+}

@@ -1,0 +1,203 @@
+//! The reported status of a cluster, derived from its snapshot.
+//!
+//! The status has no constantly changing values, so an idle cluster yields equal views and causes no write to the API
+//! server (I12).
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::readiness::Readiness;
+use crate::model::{
+    gtid::GtidSet,
+    id::{Epoch, ServerAddr},
+    policy::PromotionRule,
+    snapshot::workload::Recorded,
+    version::Version,
+};
+
+/// A server's role in the topology.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Role {
+    /// The primary.
+    Primary,
+    /// A replica that has replicas of its own.
+    IntermediatePrimary,
+    /// One of two primaries that replicate from each other.
+    CoPrimary,
+    /// A replica.
+    Replica,
+    /// A member that replicates from no other member and is not the primary.
+    Detached,
+    /// The server has not been probed successfully yet.
+    Unknown,
+}
+
+/// The reachability of a server according to its latest probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reachability {
+    /// The server has not been probed yet.
+    Unknown,
+    /// The latest probe succeeded.
+    Answering,
+    /// The latest probe failed.
+    Unreachable,
+}
+
+/// The reported status of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerView {
+    /// Server address.
+    pub addr: ServerAddr,
+    /// Whether the server was found by discovery, and is not in the spec.
+    pub discovered: bool,
+    /// Role in the topology.
+    pub role: Role,
+    /// The server that this one replicates from.
+    pub source: Option<ServerAddr>,
+    /// Server version.
+    pub version: Option<String>,
+    /// Effective promotion rule.
+    pub promotion: PromotionRule,
+    /// Display name from `queries.serverAlias`.
+    pub alias: Option<String>,
+    /// Environment from `queries.environment`.
+    pub environment: Option<String>,
+    /// Zone of the server.
+    pub zone: Option<String>,
+    /// Region of the server.
+    pub region: Option<String>,
+    /// Result of the latest probe.
+    pub state: Reachability,
+    /// Whether clients can write to the server.
+    pub writable: bool,
+    /// Whether the server is under maintenance.
+    pub maintenance: bool,
+    /// Whether the server is being rebuilt from another server's data, which excludes it from other actions.
+    pub rebuilding: bool,
+    /// The server's problems, as sentences without constantly changing values.
+    pub problems: Vec<String>,
+}
+
+/// One diagnosis in the reported status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AnalysisView {
+    /// Baton's analysis code.
+    pub code: String,
+    /// The affected server.
+    pub server: ServerAddr,
+    /// One-sentence description.
+    pub message: String,
+}
+
+/// The judgment on whether errant transactions may have been confirmed to a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Acknowledged {
+    /// The transactions were provably never confirmed.
+    Impossible,
+    /// The transactions may have been confirmed.
+    Possible,
+}
+
+/// A server with errant transactions. It is not rejoined or used as a source until a user or the rebuild policy
+/// resolves them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Quarantined {
+    /// Server address.
+    pub server: ServerAddr,
+    /// Server version.
+    pub version: Version,
+    /// Name of the record of the failover that replaced this server, or `None` if it was a replica.
+    pub record: Option<String>,
+    /// The errant transactions, or `None` while the set may still grow. On MariaDB the set is keyed by domain and
+    /// server ID, and may include sequence numbers that other servers used.
+    pub extra: Option<GtidSet>,
+    /// Whether the transactions may have been confirmed to a client.
+    pub acknowledged: Acknowledged,
+    /// A sentence that explains whether they may have been confirmed.
+    pub reason: String,
+}
+
+/// The status, reason and message of a Kubernetes condition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConditionValue {
+    /// True, false, or `None` for unknown.
+    pub value: Option<bool>,
+    /// Machine-readable reason.
+    pub reason: &'static str,
+    /// Human-readable explanation.
+    pub message: String,
+}
+
+impl ConditionValue {
+    /// Creates the value of a condition.
+    #[must_use]
+    pub fn new(value: Option<bool>, reason: &'static str, message: impl Into<String>) -> Self {
+        Self { value, reason, message: message.into() }
+    }
+}
+
+/// The routing target for writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Writer {
+    /// Server address.
+    pub server: ServerAddr,
+    /// The epoch in which the server is the primary.
+    pub epoch: Epoch,
+    /// Whether the server is known to be the writable primary. If false, existing routes to it stay, but no new route
+    /// is pointed at it.
+    pub sure: bool,
+}
+
+/// The reported status of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterView {
+    /// Cluster name from `queries.clusterName` on the primary.
+    pub name: Option<String>,
+    /// Cluster domain from `queries.domain` on the primary.
+    pub domain: Option<String>,
+    /// The primary.
+    pub primary: Option<ServerAddr>,
+    /// The current epoch.
+    pub epoch: Epoch,
+    /// All servers by address.
+    pub servers: Vec<ServerView>,
+    /// Hosts of clients that read a binary log and are not replicas. They affect no decision.
+    pub binlog_readers: BTreeSet<String>,
+    /// The primary's outside feeds and scheduled events, if it has any.
+    pub workload: Option<Recorded>,
+    /// Servers with transactions that the primary lacks.
+    pub quarantined: Vec<Quarantined>,
+    /// Servers that have not been compared with the primary yet. Their previous quarantine status is kept.
+    pub unjudged: BTreeSet<ServerAddr>,
+    /// The diagnosed problems, most urgent first.
+    pub analyses: Vec<AnalysisView>,
+    /// Parts of the spec that probably do not have their intended effect, the most important first.
+    pub warnings: Vec<ConditionValue>,
+    /// The failure that would trigger a failover now if the user's settings or the cooldown did not block it.
+    pub held_back: Option<AnalysisView>,
+    /// The predicted result of a failover that starts now.
+    pub readiness: Readiness,
+    /// Condition: the primary accepts writes.
+    pub writable: ConditionValue,
+    /// Condition: every replica replicates.
+    pub replicating: ConditionValue,
+    /// Condition: the failures that a confirmed commit survives.
+    pub durable: ConditionValue,
+    /// Condition: the cluster is healthy.
+    pub ready: ConditionValue,
+    /// Condition: automatic actions are paused.
+    pub paused: ConditionValue,
+    /// Condition: Baton's connections are encrypted, and the servers' certificates are verified.
+    pub tls_verified: ConditionValue,
+    /// Epoch of the running recovery, if any.
+    pub recovering: Option<Epoch>,
+    /// The routing target for writes, or `None` if no server should receive writes.
+    pub writer: Option<Writer>,
+    /// Replicas that clients may read from, or `None` if that is not known yet.
+    pub readers: Option<BTreeSet<ServerAddr>>,
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ConditionValue as Answer;

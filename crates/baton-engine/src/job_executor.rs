@@ -1,0 +1,171 @@
+//! Executor that a Job uses to run a single recovery to completion.
+//!
+//! The Job does not rely on the operator's view of the servers. It probes them itself, starting before it holds the
+//! executor lease. It resumes the recovery from the record, as a new leader does.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use tokio::sync::{mpsc, watch};
+
+use crate::{
+    ports::ClusterPorts,
+    probe_schedule::{self, ClusterProbeSchedule},
+    runner::{NotLeading, Runner},
+};
+use baton_core::{
+    diagnose::discovery,
+    failover::recovery::{
+        Recovery,
+        machine::{Event, Machine},
+    },
+    model::{
+        id::ServerAddr,
+        observation::ProbeResult,
+        policy::Policy,
+        snapshot::{Reach, Snapshot, scope::Scope, workload::Recorded},
+    },
+};
+
+/// Longest wait for the first probe result of each server, in milliseconds.
+const FIRST_PROBE_MS: u64 = 2000;
+/// Time between two steps of the recovery when no input arrives, in milliseconds.
+const TICK_MS: u64 = 10;
+
+/// Executor of one recovery in a Job.
+pub struct JobExecutor<W> {
+    world: Arc<W>,
+    policy: Policy,
+    executor: String,
+    probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    watching: watch::Sender<ClusterProbeSchedule>,
+    snapshot: Snapshot,
+}
+
+impl<W> std::fmt::Debug for JobExecutor<W> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Carrier").field("executor", &self.executor).finish_non_exhaustive()
+    }
+}
+
+impl<W: ClusterPorts> JobExecutor<W> {
+    /// Creates an executor without any probe results. The executor publishes its probe schedule on `watching` and
+    /// receives the results on `probes`.
+    pub fn new(
+        world: Arc<W>,
+        policy: Policy,
+        executor: &str,
+        probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+        watching: watch::Sender<ClusterProbeSchedule>,
+    ) -> Self {
+        let now = world.now();
+        let mut snapshot = Snapshot { at: now, watching_since: now, ..Snapshot::default() };
+        snapshot.adopt(policy.servers.keys());
+        let carrier = Self { world, policy, executor: executor.to_owned(), probes, watching, snapshot };
+        carrier.publish_schedule();
+        carrier
+    }
+
+    /// Loads the primary's feeds (replication channels from outside the cluster) from the status, so that fencing stops
+    /// them even after the new primary was chosen.
+    pub fn restore_workload(&mut self, recorded: Option<&Recorded>) {
+        if let Some(recorded) = recorded {
+            self.snapshot.workload.restore(recorded);
+            self.snapshot.workload.interrupt(self.world.now());
+        }
+    }
+
+    fn publish_schedule(&self) {
+        let wanted = probe_schedule::probe_schedule(&self.snapshot, &self.policy, true);
+        self.watching.send_if_modified(|old| {
+            let changed = *old != wanted;
+            old.clone_from(&wanted);
+            changed
+        });
+    }
+
+    /// Processes probe results until the future `until` completes, and returns its output.
+    pub async fn observe<T>(&mut self, until: impl Future<Output = T>) -> T {
+        let mut until = std::pin::pin!(until);
+        loop {
+            tokio::select! {
+                biased;
+                ended = &mut until => return ended,
+                Some((addr, probe)) = self.probes.recv() => {
+                    self.snapshot.apply(&addr, probe);
+                    self.discover();
+                }
+            }
+        }
+    }
+
+    fn discover(&mut self) {
+        if self.snapshot.rescope(&self.policy) {
+            // The operator holds the `baton.owner` locks, because it outlives the Job.
+            self.world.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
+        }
+        for addr in discovery::found(&self.snapshot, &self.policy) {
+            self.snapshot.servers.entry(addr).or_default();
+        }
+        self.publish_schedule();
+    }
+
+    /// Adds the servers that the record names, and waits up to `FIRST_PROBE_MS` for every server's first probe.
+    async fn probe_all(&mut self, record: &Recovery) {
+        let candidates = record.candidates.iter().map(|candidate| &candidate.server);
+        let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(candidates);
+        let named: BTreeSet<_> = named.chain([&record.old_primary]).cloned().collect();
+        for addr in named {
+            self.snapshot.servers.entry(addr).or_default();
+        }
+        self.publish_schedule();
+        let began = self.world.now();
+        let unprobed = |snapshot: &Snapshot| snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
+        while unprobed(&self.snapshot) && self.world.now().since_ms(began) < FIRST_PROBE_MS {
+            let world = Arc::clone(&self.world);
+            self.observe(world.sleep_ms(TICK_MS)).await;
+        }
+        self.discover();
+        self.snapshot.at = self.world.now();
+    }
+
+    /// Runs the recovery in `record` to completion. This process must hold the record's executor lease.
+    ///
+    /// # Errors
+    /// [`NotLeading`] if the executor lease has ended. The next executor resumes the recovery.
+    pub async fn execute(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
+        self.snapshot.primary = record.new_primary.clone().or_else(|| Some(record.old_primary.clone()));
+        let claimed = self.world.now();
+        self.probe_all(&record).await;
+        let machine =
+            Machine::resume(record, &self.snapshot, &self.policy, &self.executor, (claimed, self.world.wall_ms()));
+        let mut runner = Runner::start(Arc::clone(&self.world), machine)?;
+        while !runner.finished() {
+            let world = Arc::clone(&self.world);
+            tokio::select! {
+                biased;
+                event = runner.next() => {
+                    if let Event::Acted(addr, Ok(seen)) = &event {
+                        self.snapshot.apply(addr, Ok(seen.clone()));
+                    }
+                    runner.feed(event)?;
+                }
+                Some((addr, mut probe)) = self.probes.recv() => {
+                    if let Ok(seen) = &mut probe {
+                        self.snapshot.scope.apply(&addr, seen);
+                        runner.feed_probe(&addr, seen)?;
+                    }
+                    self.snapshot.apply(&addr, probe);
+                    self.discover();
+                }
+                () = world.sleep_ms(TICK_MS) => {}
+            }
+            runner.readdress(&self.snapshot, &self.policy);
+            runner.feed(Event::Tick)?;
+        }
+        Ok(runner.record().clone())
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::JobExecutor as Carrier;

@@ -1,0 +1,265 @@
+//! Limits the number of concurrent recoveries when many clusters fail at once, for example after the loss of a zone.
+//! Permits are granted by priority, and then in request order. An admitted recovery finishes quickly, and the others
+//! wait before they have changed anything. Without the limit, all recoveries would compete for the API server until
+//! none of their writes finished in time.
+//!
+//! Namespaces share the permits evenly, and priorities count only within a namespace. A namespace without a running
+//! recovery can use a reserve, so that it does not wait for the recoveries of another.
+
+use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use baton_core::model::{id::ClusterKey, time::Mono};
+
+/// Maximum number of recoveries that have started and have no writable primary yet, not counting the reserve.
+///
+/// Each of them almost always has a write to the API server in flight, which times out after two seconds. With this
+/// limit, an API server that handles 16 writes per second is fast enough.
+pub const CONCURRENT_RECOVERIES_MAX: usize = 16;
+/// Additional permits, each for the first recovery of a namespace.
+const RESERVE: usize = 8;
+/// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
+const STALE_MS: u64 = 2000;
+/// Waiting time after which a cluster comes before all priorities in its namespace, in milliseconds.
+const STARVATION_MS: u64 = 10_000;
+
+/// Recovery limiter for all clusters of a process. Clones share the same queue.
+#[derive(Debug, Clone, Default)]
+pub struct RecoveryLimiter(Arc<Mutex<Queue>>);
+
+#[derive(Debug, Default)]
+struct Queue {
+    taken: usize,
+    /// The permits in use, by namespace.
+    taken_by: BTreeMap<String, usize>,
+    next: u64,
+    /// Clusters that are waiting for a permit, each with at most one entry.
+    waiting: BTreeMap<ClusterKey, Waiting>,
+}
+
+/// Queue entry of a cluster that is waiting for a permit.
+#[derive(Debug, Clone, Copy)]
+struct Waiting {
+    number: u64,
+    priority: u32,
+    since: Mono,
+    asked: Mono,
+}
+
+impl Waiting {
+    /// Returns the sort key within a namespace. The lowest key is served first.
+    fn rank(&self, now: Mono) -> (bool, Reverse<u32>, u64) {
+        let starving = now.since_ms(self.since) >= STARVATION_MS;
+        (!starving, Reverse(if starving { 0 } else { self.priority }), self.number)
+    }
+}
+
+impl Queue {
+    /// Checks whether a waiting cluster gets a permit now. A cluster's round is the number of recoveries in its
+    /// namespace that are running or queued before it. Lower rounds come first, and within a round the cluster that
+    /// asked first.
+    fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
+        let taken_by = |namespace: &str| self.taken_by.get(namespace).copied().unwrap_or_default();
+        let limit =
+            |round: usize| if round == 0 { CONCURRENT_RECOVERIES_MAX + RESERVE } else { CONCURRENT_RECOVERIES_MAX };
+        if self.taken >= limit(taken_by(&cluster.namespace)) {
+            return false;
+        }
+        let mut waiting: Vec<_> = self.waiting.iter().collect();
+        waiting.sort_by_key(|&(key, waiting)| (&key.namespace, waiting.rank(now)));
+        let mut order = Vec::new();
+        for namespace in waiting.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace) {
+            for (index, &(key, waiting)) in namespace.iter().enumerate() {
+                order.push((taken_by(&key.namespace) + index, waiting.number, key));
+            }
+        }
+        order.sort_unstable();
+        let own = order.iter().enumerate().find(|(_, (.., key))| *key == cluster);
+        own.is_some_and(|(before, (round, ..))| self.taken + before < limit(*round))
+    }
+}
+
+/// Permit to run a recovery. Dropping it releases the permit.
+#[derive(Debug)]
+pub struct RecoveryPermit(Option<(RecoveryLimiter, String)>);
+
+impl RecoveryPermit {
+    /// Creates a permit that does not count against any limit.
+    #[must_use]
+    pub fn free() -> Self {
+        Self(None)
+    }
+}
+
+impl Drop for RecoveryPermit {
+    fn drop(&mut self) {
+        if let Some((turns, namespace)) = self.0.take() {
+            let mut queue = turns.queue();
+            queue.taken = queue.taken.saturating_sub(1);
+            if let Some(taken) = queue.taken_by.remove(&namespace).filter(|taken| *taken > 1) {
+                queue.taken_by.insert(namespace, taken - 1);
+            }
+        }
+    }
+}
+
+impl RecoveryLimiter {
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of permits in use.
+    #[must_use]
+    pub fn taken(&self) -> usize {
+        self.queue().taken
+    }
+
+    /// Requests a permit for `cluster` at `now`. Higher priorities come first. `None` means that the cluster is queued
+    /// and must ask again soon.
+    #[must_use]
+    pub fn try_acquire(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
+        let mut queue = self.queue();
+        // Drop stale entries, including this cluster's own, so that an old request earns no waiting time.
+        queue.waiting.retain(|_, waiting| now.since_ms(waiting.asked) <= STALE_MS);
+        let new = Waiting { number: queue.next, priority, since: now, asked: now };
+        let own = queue.waiting.entry(cluster.clone()).or_insert(new);
+        (own.asked, own.priority) = (now, priority);
+        let number = own.number;
+        queue.next += u64::from(number == queue.next);
+        if !queue.admits(cluster, now) {
+            return None;
+        }
+        queue.waiting.remove(cluster);
+        queue.taken += 1;
+        *queue.taken_by.entry(cluster.namespace.clone()).or_default() += 1;
+        drop(queue);
+        Some(RecoveryPermit(Some((self.clone(), cluster.namespace.clone()))))
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{CONCURRENT_RECOVERIES_MAX as AT_ONCE, RecoveryLimiter as Turns, RecoveryPermit as Turn};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: usize) -> ClusterKey {
+        ClusterKey { namespace: "default".to_owned(), name: format!("c{number:03}") }
+    }
+
+    #[test]
+    fn permits_are_limited_and_granted_in_request_order() {
+        let turns = RecoveryLimiter::default();
+        // Request in reverse name order, to show that names do not determine the order.
+        let wanted: Vec<_> = (0..CONCURRENT_RECOVERIES_MAX + 3).rev().map(key).collect();
+        let mut asked: Vec<_> = wanted.iter().map(|key| turns.try_acquire(key, 0, Mono(0))).collect();
+        let waiting: Vec<_> = wanted.iter().skip(CONCURRENT_RECOVERIES_MAX).collect();
+        assert!(asked.drain(CONCURRENT_RECOVERIES_MAX..).all(|turn| turn.is_none()));
+        asked.pop();
+        assert!(turns.try_acquire(waiting[1], 0, Mono(100)).is_none(), "another cluster asked first");
+        assert!(turns.try_acquire(&key(999), 0, Mono(100)).is_none());
+        let first = turns.try_acquire(waiting[0], 0, Mono(200));
+        assert!(first.is_some() && turns.try_acquire(waiting[1], 0, Mono(200)).is_none());
+        asked.clear();
+        drop(first);
+        let rest: Vec<_> = [waiting[2], waiting[1], &key(999)].map(|key| turns.try_acquire(key, 0, Mono(300))).into();
+        assert!(rest.iter().all(Option::is_some), "there is a permit for every waiting cluster");
+        assert_eq!(turns.queue().taken, 3);
+    }
+
+    #[test]
+    fn higher_priority_comes_first_without_starving_others() {
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
+        let (usual, important) = (key(100), key(101));
+        assert!(
+            turns.try_acquire(&usual, 0, Mono(0)).is_none() && turns.try_acquire(&important, 7, Mono(100)).is_none()
+        );
+        held.pop();
+        assert!(turns.try_acquire(&usual, 0, Mono(200)).is_none(), "the other cluster has a higher priority");
+        held.push(turns.try_acquire(&important, 7, Mono(200)));
+        assert!(held.last().is_some_and(Option::is_some));
+        for at in (0..=STARVATION_MS).step_by(1000) {
+            assert!(
+                turns.try_acquire(&usual, 0, Mono(at)).is_none() && turns.try_acquire(&key(102), 7, Mono(at)).is_none()
+            );
+        }
+        held.pop();
+        assert!(turns.try_acquire(&key(102), 7, Mono(STARVATION_MS)).is_none(), "a starving cluster comes first");
+        assert!(turns.try_acquire(&usual, 0, Mono(STARVATION_MS)).is_some());
+    }
+
+    #[test]
+    fn stale_request_does_not_block_the_queue() {
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
+        assert!(
+            turns.try_acquire(&key(100), 0, Mono(0)).is_none()
+                && turns.try_acquire(&key(101), 0, Mono(STALE_MS)).is_none()
+        );
+        held.pop();
+        assert!(turns.try_acquire(&key(101), 0, Mono(STALE_MS)).is_none());
+        assert!(turns.try_acquire(&key(101), 0, Mono(STALE_MS + 1)).is_some());
+        assert!(turns.queue().waiting.is_empty());
+    }
+
+    #[test]
+    fn stale_request_earns_no_waiting_time() {
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX).map(|number| turns.try_acquire(&key(number), 0, Mono(0))).collect();
+        assert!(turns.try_acquire(&key(100), 0, Mono(0)).is_none());
+        let later = STARVATION_MS + STALE_MS;
+        assert!(
+            turns.try_acquire(&key(101), 7, Mono(later)).is_none()
+                && turns.try_acquire(&key(100), 0, Mono(later)).is_none()
+        );
+        held.pop();
+        assert!(turns.try_acquire(&key(100), 0, Mono(later)).is_none(), "the other cluster has a higher priority");
+        assert!(turns.try_acquire(&key(101), 7, Mono(later)).is_some());
+    }
+
+    fn key_in(namespace: &str, number: usize) -> ClusterKey {
+        ClusterKey { namespace: namespace.to_owned(), ..key(number) }
+    }
+
+    #[test]
+    fn namespace_does_not_wait_for_the_recoveries_or_priorities_of_another() {
+        let turns = RecoveryLimiter::default();
+        let mut held: Vec<_> = (0..200).filter_map(|number| turns.try_acquire(&key(number), 1000, Mono(0))).collect();
+        assert_eq!(held.len(), CONCURRENT_RECOVERIES_MAX);
+        let first = turns.try_acquire(&key_in("b", 0), 0, Mono(1));
+        assert!(first.is_some(), "a namespace's first recovery starts at once");
+        assert!(turns.try_acquire(&key_in("b", 1), 0, Mono(1)).is_none());
+        held.truncate(CONCURRENT_RECOVERIES_MAX - 2);
+        assert!(
+            turns.try_acquire(&key(CONCURRENT_RECOVERIES_MAX), 1000, Mono(2)).is_none(),
+            "the free permit is for the other namespace"
+        );
+        assert!(turns.try_acquire(&key_in("b", 1), 0, Mono(2)).is_some());
+    }
+
+    #[test]
+    fn recoveries_of_many_namespaces_are_limited() {
+        let turns = RecoveryLimiter::default();
+        let ask = |number: usize| turns.try_acquire(&key_in(&format!("team-{number}"), 0), 0, Mono(0));
+        let held: Vec<_> = (0..100).filter_map(ask).collect();
+        assert_eq!(held.len(), CONCURRENT_RECOVERIES_MAX + RESERVE);
+        drop(held);
+        assert!(turns.queue().taken_by.is_empty());
+    }
+
+    #[test]
+    fn free_permit_does_not_count_against_the_limit() {
+        let turns = RecoveryLimiter::default();
+        drop(RecoveryPermit::free());
+        assert_eq!(turns.queue().taken, 0);
+    }
+}

@@ -1,0 +1,86 @@
+//! Plans relocations for failed intermediate primaries and repairs of broken replicas. The plan includes the reasons
+//! why something is not done. It is computed in every reconcile pass, so that standby operators can show it too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::facts::Facts;
+use baton_core::{
+    diagnose::analysis::Analysis,
+    maintain::{
+        housekeeping::PlannedAction,
+        relocation::{self, Fate, Plan, Tried, cooldown},
+        repair,
+    },
+    model::{id::ServerAddr, policy::Mode, snapshot::Snapshot, topology::Topology},
+};
+
+/// Planned relocations and replica repairs.
+#[derive(Debug, Clone, Default)]
+pub struct RepairPlan {
+    /// Whether replicas may be moved: the primary responds, the cluster is not paused, and nothing more urgent is going
+    /// on.
+    pub free: bool,
+    /// Failed intermediate primaries whose replicas should be moved.
+    pub lost: BTreeSet<ServerAddr>,
+    /// The relocation to start next.
+    pub begin: Option<(Analysis, Plan)>,
+    /// Replica repairs that are due and enabled in the spec.
+    pub repairs: Vec<PlannedAction>,
+    /// Explanation, by server, of why it or its replicas are not moved or repaired.
+    pub reasons: BTreeMap<ServerAddr, String>,
+}
+
+/// Plans relocations and repairs. `urgent` is true if other work must come first.
+pub(super) fn plan_repairs(
+    snapshot: &Snapshot,
+    facts: &Facts<'_>,
+    topology: &Topology,
+    analyses: &[Analysis],
+    urgent: bool,
+) -> RepairPlan {
+    let policy = &facts.desired.policy;
+    let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr)?.answering());
+    let free = !urgent && !policy.paused && primary.is_some();
+    let mut outlook = RepairPlan { free, ..RepairPlan::default() };
+    for analysis in analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)) {
+        let lost = &analysis.server;
+        if policy.failover.intermediate == Mode::DetectOnly {
+            let reason =
+                "replicas of this server are not relocated because failover.intermediate is DetectOnly".to_owned();
+            outlook.reasons.insert(lost.clone(), reason);
+            continue;
+        }
+        outlook.lost.insert(lost.clone());
+        let plan = relocation::plan(snapshot, topology, policy, lost, &Tried::default());
+        for (addr, fate) in &plan.orphans {
+            if let Fate::Lost(reason) = fate {
+                outlook
+                    .reasons
+                    .insert(addr.clone(), format!("cannot be relocated from the failed source {lost}: {reason}"));
+            }
+        }
+        let movable = plan.movable();
+        if movable.is_empty() {
+            continue;
+        }
+        match cooldown::held(facts.relocations, policy.failover.block_ms, lost, &movable) {
+            Some(reason) => {
+                outlook.reasons.insert(lost.clone(), format!("replicas of this server are not relocated: {reason}"));
+            }
+            None if outlook.begin.is_none() => outlook.begin = Some((analysis.clone(), plan)),
+            None => {}
+        }
+    }
+    let repairs = repair::find(snapshot, topology, policy, facts.history.last.as_ref());
+    // A replica that is about to be relocated is not repaired under its failed source.
+    let orphaned = |addr: &ServerAddr| outlook.lost.iter().any(|lost| topology.replicas(lost).any(|one| one == addr));
+    outlook.repairs = repairs.due.into_iter().filter(|duty| !orphaned(&duty.server)).collect();
+    for (addr, reason) in repairs.reasons {
+        outlook.reasons.entry(addr).or_insert(reason);
+    }
+    outlook
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::RepairPlan as Outlook;

@@ -1,0 +1,349 @@
+//! Scheduling of reconcile passes. Passes are the main CPU cost of watching many clusters, so a healthy cluster skips
+//! them while its probe results do not change.
+//!
+//! A healthy cluster still gets a pass every one or two seconds. A failure, a change or work in progress causes a pass
+//! immediately. A cluster whose servers have all been unreachable for a while also skips passes, because nothing can be
+//! done until one of them responds.
+
+use baton_core::{
+    diagnose::analysis::Analysis,
+    model::{
+        observation::{Channel, Commits, Holder, Observation, ProbeResult, SemiSync, SemiSyncSource},
+        snapshot::{Reach, ServerState, Snapshot},
+        time::Mono,
+    },
+};
+
+/// Default time between two reconcile passes when no input arrives, in milliseconds.
+const TICK_MS: u64 = 100;
+/// Time between two reconcile passes during a recovery when no input arrives, in milliseconds.
+const TICK_URGENT_MS: u64 = 10;
+/// Tick interval for a healthy cluster, in milliseconds. These ticks let the task detect that the process was paused.
+const TICK_STEADY_MS: u64 = 250;
+/// Time between two reconcile passes of a healthy cluster, in milliseconds. Once it has elapsed, the pass runs right
+/// after a probe of the primary, or at the latest after twice this time.
+const STEADY_MS: u64 = 1000;
+/// Longest time for which the task may not run before its earlier probe results count as stale, in milliseconds.
+pub(super) const GAP_MS: u64 = 1000;
+
+/// Time after which a server that has never responded counts as down, in milliseconds.
+const NEVER_RESPONDED_MS: u64 = 2000;
+/// Time after which a failing server that has responded before counts as down, in milliseconds.
+const DOWN_MS: u64 = 60_000;
+
+/// Scheduler that decides when a cluster gets its next reconcile pass.
+#[derive(Debug)]
+pub(super) struct PassScheduler {
+    /// Time at which the task last woke up.
+    ran_at: Mono,
+    /// Time of the last reconcile pass.
+    passed_at: Mono,
+    /// Whether the cluster was in a steady state at the last pass.
+    steady: bool,
+    /// Whether the most recent probe result came from the primary.
+    primary_probed_last: bool,
+}
+
+impl PassScheduler {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { ran_at: now, passed_at: now, steady: false, primary_probed_last: false }
+    }
+
+    /// Returns the longest time to wait for an input, in milliseconds.
+    pub(super) fn tick_ms(&self, recovering: bool) -> u64 {
+        match (recovering, self.steady) {
+            (true, _) => TICK_URGENT_MS,
+            (false, false) => TICK_MS,
+            (false, true) => TICK_STEADY_MS,
+        }
+    }
+
+    /// Records that the task is running. Returns true if it was paused for so long that its probe results are stale.
+    pub(super) fn was_paused(&mut self, now: Mono) -> bool {
+        let was_paused = now.since_ms(self.ran_at) > GAP_MS;
+        self.ran_at = now;
+        self.steady &= !was_paused;
+        was_paused
+    }
+
+    /// Records whether the latest probe result came from the primary.
+    ///
+    /// Probes prove that a replica lacks transactions, or has errant ones, only if the primary was probed last. Probes
+    /// arrive in a repeating order, so a periodic pass that ignored this could always run right after the same
+    /// replica's probe.
+    pub(super) fn probed(&mut self, at_primary: bool) {
+        self.primary_probed_last = at_primary;
+    }
+
+    /// Returns whether a reconcile pass is due. `changed` is true if an input changed.
+    ///
+    /// On an unhealthy cluster the leader runs a pass after every probe. A standby runs one only per tick or on a
+    /// change, because it has no action that another probe could make due.
+    pub(super) fn due(&self, now: Mono, changed: bool, leads: bool) -> bool {
+        let elapsed_ms = now.since_ms(self.passed_at);
+        let periodic = elapsed_ms >= STEADY_MS && self.primary_probed_last || elapsed_ms >= STEADY_MS.saturating_mul(2);
+        changed || !self.steady && (leads || elapsed_ms >= TICK_MS) || periodic
+    }
+
+    /// Records that a reconcile pass ran, and whether it found the cluster in a steady state.
+    pub(super) fn pass_ran(&mut self, now: Mono, steady: bool) {
+        (self.passed_at, self.steady) = (now, steady);
+    }
+}
+
+/// Checks whether a probe result differs from the server's previous one. Transaction progress and heartbeats are
+/// ignored, because they change constantly in a healthy cluster.
+pub(super) fn shows_change(state: Option<&ServerState>, probe: &ProbeResult) -> bool {
+    let Some(state) = state else { return false };
+    match (state.answering(), probe) {
+        (Some(before), Ok(now)) => !same(before, now),
+        _ => true,
+    }
+}
+
+/// Checks whether every server responds and all analyses are structural warnings, not failures.
+pub(super) fn is_steady_state(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
+    let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
+    snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
+}
+
+/// Checks whether all servers have been failing their probes for so long that one more failure changes no decision.
+pub(super) fn all_servers_down(snapshot: &Snapshot) -> bool {
+    let down = |state: &ServerState| {
+        let limit_ms = if state.last.is_some() { DOWN_MS } else { NEVER_RESPONDED_MS };
+        state.failing_since.is_some_and(|since| snapshot.at.since_ms(since) >= limit_ms)
+    };
+    !snapshot.servers.is_empty() && snapshot.servers.values().all(down)
+}
+
+fn same(before: &Observation, now: &Observation) -> bool {
+    let Observation {
+        at: _,
+        took_ms: _,
+        identity,
+        settings,
+        executed: _,
+        purged: _,
+        written: _,
+        channels,
+        downstream,
+        semi_sync,
+        commits,
+        facts,
+        refuses_new,
+        lacks,
+        open_at_start,
+        full,
+        no_account,
+        holders,
+        outside,
+        setup,
+    } = now;
+    *identity == before.identity
+        && *settings == before.settings
+        && channels.len() == before.channels.len()
+        && channels.iter().zip(&before.channels).all(|(now, before)| same_channel(before, now))
+        && *downstream == before.downstream
+        && same_semi_sync(&before.semi_sync, semi_sync)
+        && commits_wait(commits.as_ref()) == commits_wait(before.commits.as_ref())
+        && *facts == before.facts
+        && refuses_new.is_some() == before.refuses_new.is_some()
+        && *lacks == before.lacks
+        && *open_at_start == before.open_at_start
+        && *full == before.full
+        && *no_account == before.no_account
+        && *setup == before.setup
+        && outside.channels.len() == before.outside.channels.len()
+        && outside.channels.iter().zip(&before.outside.channels).all(|(now, before)| same_channel(before, now))
+        && blocked(holders.as_deref()) == blocked(before.holders.as_deref())
+}
+
+/// Returns whether any session would block making the server read-only, or `None` if the probe did not check.
+fn blocked(holders: Option<&[Holder]>) -> Option<bool> {
+    holders.map(|holders| holders.iter().any(Holder::blocks))
+}
+
+/// Compares semi-sync state, ignoring the number of sessions that wait for an ACK. That number changes constantly under
+/// write load.
+fn same_semi_sync(before: &SemiSync, now: &SemiSync) -> bool {
+    let source = |seen: &SemiSync| seen.source.clone().map(|source| SemiSyncSource { waiting: 0, ..source });
+    source(before) == source(now)
+        && before.replica_enabled == now.replica_enabled
+        && before.replica_active == now.replica_active
+}
+
+fn commits_wait(commits: Option<&Commits>) -> bool {
+    commits.is_some_and(|commits| commits.waiting > 0)
+}
+
+fn same_channel(before: &Channel, now: &Channel) -> bool {
+    let Channel {
+        name,
+        source,
+        source_uuid,
+        receiver,
+        applier_running,
+        receiver_error,
+        applier_error,
+        auto_position,
+        received: _,
+        applied: _,
+        heartbeats: _,
+        heartbeat_interval_ms,
+        read_position: _,
+        applied_position: _,
+        seconds_behind: _,
+        delay_s,
+        connect_retry_s,
+        retry_count,
+        tls,
+        filtered,
+        setup,
+    } = now;
+    *name == before.name
+        && *source == before.source
+        && *source_uuid == before.source_uuid
+        && *receiver == before.receiver
+        && *applier_running == before.applier_running
+        && *receiver_error == before.receiver_error
+        && *applier_error == before.applier_error
+        && *auto_position == before.auto_position
+        && *heartbeat_interval_ms == before.heartbeat_interval_ms
+        && *delay_s == before.delay_s
+        && *connect_retry_s == before.connect_retry_s
+        && *retry_count == before.retry_count
+        && *tls == before.tls
+        && *filtered == before.filtered
+        && *setup == before.setup
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_core::{
+        diagnose::analysis::analyse,
+        model::observation::{Failure, FailureKind, HolderKind, Receiver},
+        testing::snapshot::{Cluster, addr, policy, transactions},
+    };
+
+    /// Applies `change` to a copy of the latest probe result of `r1`, and returns whether that counts as a change.
+    fn changes_after(cluster: &mut Cluster, change: impl Fn(&mut Observation)) -> bool {
+        let state = cluster.look().servers[&addr("r1")].clone();
+        let mut probe = state.last.clone().unwrap();
+        change(&mut probe);
+        shows_change(Some(&state), &Ok(Box::new(probe)))
+    }
+
+    #[test]
+    fn a_cluster_is_down_when_no_server_has_answered_for_a_minute() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let mut snapshot = cluster.look();
+        let at = snapshot.at;
+        let fail = |snapshot: &mut Snapshot, name: &str| {
+            let failure = Failure { at: snapshot.at, kind: FailureKind::Refused, message: String::new() };
+            snapshot.servers.get_mut(&addr(name)).unwrap().apply(Err(failure));
+        };
+        fail(&mut snapshot, "p");
+        snapshot.at = at.plus_ms(DOWN_MS);
+        assert!(!all_servers_down(&snapshot), "a replica responds");
+        fail(&mut snapshot, "r1");
+        assert!(!all_servers_down(&snapshot), "the replica has only just failed");
+        snapshot.at = at.plus_ms(2 * DOWN_MS);
+        assert!(all_servers_down(&snapshot));
+    }
+
+    #[test]
+    fn transactions_and_heartbeats_do_not_count_as_a_change() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        assert!(!changes_after(&mut cluster, |_| {}));
+        assert!(!changes_after(&mut cluster, |seen| {
+            (seen.at.0, seen.took_ms) = (seen.at.0 + 1000, 3);
+            (seen.executed, seen.channels[0].received) = (transactions(1, 200), transactions(1, 201));
+            seen.channels[0].heartbeats += 2;
+            seen.channels[0].read_position.1 += 100;
+            seen.channels[0].seconds_behind = Some(1);
+            seen.holders = Some(vec![Holder { id: 7, seconds: 9, kind: HolderKind::Uncommitted }]);
+        }));
+        cluster.semi_sync(1);
+        let state = cluster.look().servers[&addr("p")].clone();
+        let with = |change: fn(&mut SemiSyncSource)| {
+            let mut probe = state.last.clone().unwrap();
+            change(probe.semi_sync.source.as_mut().unwrap());
+            shows_change(Some(&state), &Ok(Box::new(probe)))
+        };
+        assert!(!with(|source| source.waiting = 3));
+        assert!(with(|source| source.clients = 0) && with(|source| source.timeout_ms = 1000));
+    }
+
+    #[test]
+    fn thread_state_settings_and_reachability_count_as_a_change() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let changes: [fn(&mut Observation); 7] = [
+            |seen| seen.channels[0].receiver = Receiver::Connecting,
+            |seen| seen.channels[0].applier_running = false,
+            |seen| seen.channels.clear(),
+            |seen| seen.settings.read_only = false,
+            |seen| seen.semi_sync.replica_active = true,
+            |seen| seen.identity.uuid = "another".to_owned(),
+            |seen| seen.holders = Some(vec![Holder { id: 7, seconds: 9, kind: HolderKind::Writes }]),
+        ];
+        for (change, number) in changes.iter().zip(1..) {
+            assert!(changes_after(&mut cluster, change), "{number}");
+        }
+        let state = cluster.look().servers[&addr("r1")].clone();
+        let failure = Failure { at: state.probed_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
+        assert!(shows_change(Some(&state), &Err(failure.clone())));
+        let mut failing = state.clone();
+        failing.apply(Err(failure));
+        assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "the server responds again");
+        assert!(!shows_change(None, &Err(failing.failure.unwrap())), "the server is not in this cluster");
+    }
+
+    #[test]
+    fn healthy_cluster_skips_passes_for_at_most_two_seconds() {
+        let mut scheduler = PassScheduler::new(Mono(0));
+        assert!(scheduler.due(Mono(1), false, true), "the first pass is always due");
+        scheduler.pass_ran(Mono(1), true);
+        assert!(
+            !scheduler.was_paused(Mono(999))
+                && !scheduler.due(Mono(999), false, true)
+                && scheduler.due(Mono(999), true, true)
+        );
+        assert!(!scheduler.was_paused(Mono(1001)) && !scheduler.due(Mono(1001), false, true));
+        scheduler.probed(true);
+        assert!(scheduler.due(Mono(1001), false, true), "the primary was probed last");
+        scheduler.probed(false);
+        assert!(
+            !scheduler.due(Mono(2000), false, true) && scheduler.due(Mono(2001), false, true),
+            "a pass is due after 2 s in any case"
+        );
+        assert!(scheduler.tick_ms(false) * 3 < GAP_MS, "a late tick must not count as a pause");
+        scheduler.pass_ran(Mono(1500), true);
+        assert!(scheduler.was_paused(Mono(2002)) && scheduler.due(Mono(2002), false, true), "the process was frozen");
+        scheduler.pass_ran(Mono(2002), false);
+        assert_eq!((scheduler.tick_ms(false), scheduler.tick_ms(true)), (TICK_MS, TICK_URGENT_MS));
+    }
+
+    #[test]
+    fn standby_runs_a_pass_on_each_change_and_each_tick() {
+        let scheduler = PassScheduler::new(Mono(0));
+        assert!(!scheduler.due(Mono(TICK_MS - 1), false, false) && scheduler.due(Mono(TICK_MS), false, false));
+        assert!(scheduler.due(Mono(1), true, false));
+    }
+
+    #[test]
+    fn steady_state_requires_responding_servers_and_no_failure() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        let steady = |snapshot: &Snapshot| is_steady_state(snapshot, &analyse(snapshot, &policy()));
+        assert!(!steady(&cluster.snapshot), "no server was probed");
+        assert!(steady(&cluster.look()));
+        cluster.server("r1").observation.settings.net_timeout_s = 3600;
+        assert!(steady(&cluster.look()), "a structural warning is not a failure");
+        cluster.server("r1").observation.channels[0].applier_running = false;
+        cluster.server("r2").observation.channels[0].applier_running = false;
+        assert!(!steady(&cluster.look()));
+        cluster.server("r1").observation.channels[0].applier_running = true;
+        cluster.fail("r2", FailureKind::Refused);
+        assert!(!steady(&cluster.look()), "a server does not respond, although no analysis reports it");
+    }
+}

@@ -1,0 +1,173 @@
+//! Makes a primary stop accepting writes: by force in a failover (fencing), or gracefully in a switchover.
+
+use std::time::Duration;
+
+use mysql_async::Row;
+use tokio::time::{Instant, timeout};
+
+use super::super::{
+    context::{ActionContext, Failed, refused},
+    remaining_ms,
+};
+use crate::{
+    dialect::{promotion, semi_sync},
+    error::SessionError,
+    probe::holder,
+    rows::Named,
+    session::Session,
+};
+use baton_core::model::observation::FailureKind;
+
+/// Time after the action's deadline during which `offline_mode = ON` still takes effect. A hung server that resumes
+/// within this time rejects its clients, even if the operator's leader has changed.
+const LATE_FENCE: Duration = Duration::from_secs(60);
+/// Maximum time that setting `super_read_only` waits for in-flight commits when `offline_mode` is already on.
+const READ_ONLY_WAIT: Duration = Duration::from_millis(400);
+/// Time after which a pending `SET GLOBAL read_only` is checked for a lock wait.
+const LOCK_CHECK: Duration = Duration::from_millis(50);
+/// Part of the action's time budget that is reserved for enabling semi-sync again.
+const UNDO_RESERVE: Duration = Duration::from_millis(100);
+
+impl ActionContext<'_> {
+    /// Fences the server. In any other order, a commit that no replica has could be confirmed to its client (M2, M3):
+    ///
+    /// 1. Turn `offline_mode` on. This disconnects clients whose commits wait for a semi-sync ACK, without confirming
+    ///    the commits.
+    /// 2. Kill the clients that `offline_mode` exempts.
+    /// 3. Disable semi-sync. This releases the waiting commits, whose clients are now gone.
+    /// 4. Make the server read-only.
+    /// 5. Kill the clients that have reconnected in the meantime.
+    pub(crate) async fn fence(&mut self) -> Result<(), Failed> {
+        match promotion::offline(self.version(), true) {
+            // A hung server executes this statement when it resumes, before it serves clients.
+            Some(text) => {
+                self.execute_with_grace("SET GLOBAL offline_mode = ON", &text, LATE_FENCE).await?;
+                match self.kill_clients().await {
+                    // The server must become read-only even if Baton may not kill one of the clients.
+                    Ok(_) | Err(Failed::Refused(..)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            None => Box::pin(self.block_clients_without_offline_mode()).await?,
+        }
+        self.set_semi_sync_source(false).await?;
+        self.make_read_only().await?;
+        self.kill_clients().await.map(drop)
+    }
+
+    async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {
+        let texts = self.semi_sync_naming().map(|naming| semi_sync::source(naming, on, None));
+        for text in texts.unwrap_or_default() {
+            self.execute_if_supported("SET GLOBAL rpl_semi_sync_source_enabled", &text).await?;
+        }
+        Ok(())
+    }
+
+    /// Blocks clients on a server without `offline_mode` (MySQL 5.6, MariaDB).
+    ///
+    /// Killed clients reconnect immediately there, so `read_only` is set first, in a second session. While that
+    /// statement waits for in-flight commits, no new write can start. A process list taken during the wait therefore
+    /// includes every client with a pending commit. Those clients are killed before semi-sync is disabled, so that
+    /// their commits are not confirmed.
+    async fn block_clients_without_offline_mode(&mut self) -> Result<(), Failed> {
+        // Free connection slots for the second session, in case the server is at `max_connections`.
+        self.kill_clients().await?;
+        let semi_sync_on = self.probe().await?.semi_sync.source.is_some_and(|source| source.enabled);
+        let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
+        let second = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
+        // Without a second session, fence as far as one session can. Clients may then reconnect before the server is
+        // read-only.
+        let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
+        let (id, text) = (second.id(), promotion::read_only(self.version()));
+        let until = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
+        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, until));
+        loop {
+            let done = timeout(LOCK_CHECK, &mut set_read_only).await;
+            let listed = self.kill_clients().await?;
+            match done {
+                Ok(done) => return done.map_err(classify_read_only_error),
+                Err(_) if listed.iter().any(|row| waits_for_lock(row, id)) => break,
+                Err(_) => {}
+            }
+        }
+        if semi_sync_on {
+            self.set_semi_sync_source(false).await?;
+        }
+        let done = set_read_only.await;
+        if semi_sync_on && done.is_err() {
+            // The pending `read_only` statement still blocks new writes. Once the server abandons it, commits must wait
+            // for semi-sync ACKs again.
+            self.set_semi_sync_source(true).await?;
+        }
+        done.map_err(classify_read_only_error)
+    }
+
+    /// Makes the server read-only. The statement waits for in-flight commits.
+    ///
+    /// If those commits hang and the server has `offline_mode`, that is a sufficient fence: their clients are already
+    /// disconnected without a confirmation, and new clients are rejected. The session is then replaced, which cancels
+    /// the pending statement.
+    async fn make_read_only(&mut self) -> Result<(), Failed> {
+        let version = self.version();
+        let max_wait = if version.has_offline_mode() { READ_ONLY_WAIT } else { Duration::MAX };
+        let bound = Instant::now().checked_add(max_wait).map_or(self.until, |bound| bound.min(self.until));
+        let text = promotion::read_only(version);
+        self.check_deadline("making the server read-only")?;
+        match self.main.session.change("making the server read-only", &text, bound).await {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind == FailureKind::Silent && bound < self.until => {
+                let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
+                let session = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
+                self.main.session = Box::pin(session).await?;
+                Ok(())
+            }
+            Err(error) => Err(refused("making the server read-only", error)),
+        }
+    }
+
+    /// Makes a healthy primary read-only for a switchover.
+    ///
+    /// While `SET GLOBAL read_only` waits for a running statement, it blocks all other writes. The action therefore
+    /// fails without changing anything if a long-running statement would block it, and it limits the lock wait to one
+    /// second.
+    pub(crate) async fn block_writes(&mut self) -> Result<(), Failed> {
+        // Take the full probe while clients can still write. Once they are blocked, there is only time for quick
+        // probes.
+        self.probe().await?;
+        let holders = promotion::holders(self.version(), self.main.session.performance_schema);
+        let rows = self.query("the query for long-running writes", holders).await?;
+        if let Some(holder) = rows.iter().find_map(holder) {
+            return Err(Failed::Precondition(holder.to_string()));
+        }
+        self.demote_events().await;
+        self.execute("SET lock_wait_timeout = 1", promotion::LOCK_WAIT_SHORT).await?;
+        let set_read_only = self.execute("making the server read-only", &promotion::read_only(self.version())).await;
+        // Ignore errors: a closed session does not need its timeout restored.
+        drop(self.execute("SET lock_wait_timeout = 3", promotion::LOCK_WAIT_USUAL).await);
+        if let Err(Failed::Refused(_, error)) = &set_read_only
+            && self.quick_probe().await?.settings.closed()
+        {
+            // `read_only` and `super_read_only` take their locks one after the other, so the failed statement may have
+            // made the server partly read-only. Report an unknown outcome instead of a refusal.
+            return Err(Failed::Session(error.clone()));
+        }
+        set_read_only?;
+        // The server is already read-only, so a failure here must not be reported as if nothing had changed.
+        self.stop_feeds().await.map_err(|failed| match failed {
+            Failed::Refused(_, error) => Failed::Session(error),
+            Failed::Precondition(reason) => Failed::Session(SessionError::new(FailureKind::Silent, &reason)),
+            other => other,
+        })
+    }
+}
+
+/// Classifies an error of the second session, which set `read_only`. Losing that session does not affect the main one.
+fn classify_read_only_error(error: SessionError) -> Failed {
+    if error.code.is_some() { refused("making the server read-only", error) } else { Failed::Writer(error) }
+}
+
+/// Returns whether a process list row shows connection `id` waiting for a lock.
+fn waits_for_lock(row: &Row, id: u64) -> bool {
+    let row = Named(row);
+    row.number(&["Id"]) == Some(id) && row.text(&["State"]).is_some_and(|state| state.starts_with("Waiting for"))
+}

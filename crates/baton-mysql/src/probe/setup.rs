@@ -1,0 +1,91 @@
+//! Puts together the core's view of a server's configuration from the probe and the last survey.
+
+use super::{
+    CheckResults, ProbeCache, ProbeResult,
+    processes::{Process, waits_for},
+};
+use crate::{definition::Definition, dialect::probe::Part, login::LoginTest, privileges, rows::Named};
+use baton_core::model::{
+    gtid::GtidSet,
+    observation::{Lock, Login, Setup},
+    version::{Flavor, Version},
+};
+
+/// Privilege for skipping or injecting a tagged GTID.
+const GTID_TAG: &str = "TRANSACTION_GTID_TAG";
+
+impl ProbeResult {
+    /// The most obstructive lock on the server.
+    pub(super) fn lock(&self) -> Option<Lock> {
+        let listed = self.rows(Part::Locks).iter().map(Named).filter_map(|row| {
+            match (row.text(&["what"])?.as_str(), row.number(&["id"])) {
+                ("GLOBAL", id) => Some(Lock::GlobalRead(id)),
+                ("BACKUP LOCK", id) => id.map(Lock::Instance),
+                (state, _) => waits_for(state),
+            }
+        });
+        let appliers = self.rows(Part::Processes).iter().filter_map(Process::read).filter(Process::is_system);
+        listed.chain(appliers.filter_map(|applier| applier.waits_for())).min_by_key(|lock| match lock {
+            Lock::GlobalRead(Some(_)) => 0,
+            Lock::GlobalRead(None) => 1,
+            Lock::Table => 2,
+            Lock::Instance(_) => 3,
+        })
+    }
+}
+
+pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> Setup {
+    let checks = &cache.beside;
+    let probed = Setup {
+        lock: cache.lock,
+        binlog_readers: cache.binlog_readers.clone(),
+        registered: cache.registered.clone(),
+        ..Setup::default()
+    };
+    let Some(survey) = &checks.survey else { return Setup { pending: true, ..probed } };
+    let portable = survey.channels.iter().filter(|channel| channel.auto_position && channel.password().is_some());
+    let tags = (executed.has_tags() && !privileges::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);
+    let risks = survey.channels.iter().filter(|_| version.flavor == Flavor::MySql);
+    Setup {
+        filters: survey.filters.clone(),
+        hides_filters: survey.hides_filters,
+        skips_errors: survey.skips_errors,
+        no_tls: survey.no_tls,
+        requires_tls: survey.requires_tls,
+        host_len: checks.host_len,
+        certificate_name: checks.certificate_name.clone(),
+        restricted_applier: survey.channels.iter().any(Definition::is_restricted),
+        unstored_account: survey.channels.iter().all(Definition::lacks_stored_account) && !survey.channels.is_empty(),
+        restart_risk: risks.filter_map(|channel| restart_risk(channel, checks)).next().map(str::to_owned),
+        logins: checks.trials.iter().map(login).collect(),
+        portable_channels: portable.map(|channel| channel.name.clone()).collect(),
+        events: survey.events.clone(),
+        optional_rights: survey.missing_for_events.iter().copied().chain(tags).map(str::to_owned).collect(),
+        other_owner: checks.other_owner,
+        ..probed
+    }
+}
+
+fn login(trial: &LoginTest) -> Login {
+    let (user, refusal) = (trial.account.user.clone(), trial.refusal.clone());
+    Login { user, from_secret: trial.from_secret, refusal, accepted_elsewhere: false }
+}
+
+/// MySQL forgets an account that was given to `START REPLICA` when the receiver stops, and only `mysql.slave_master_info` shows
+/// whether that is the case.
+fn restart_risk(channel: &Definition, checks: &CheckResults) -> Option<&'static str> {
+    let secret_works = checks.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
+    match &channel.stored {
+        Some(stored) if stored.user.is_empty() && !secret_works => Some(
+            "the receiver thread cannot be restarted, because its account was only passed to START \
+             REPLICA; set a working replication-username and replication-password in the credentials \
+             Secret",
+        ),
+        None if !checks.secret_account => Some(
+            "Baton cannot check whether the receiver thread has a stored account to restart with; set \
+             replication-username in the credentials Secret, or grant Baton SELECT ON \
+             mysql.slave_master_info",
+        ),
+        _ => None,
+    }
+}

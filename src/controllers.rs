@@ -1,0 +1,11 @@
+//! The operator's control loops, one module per feature. They connect Kubernetes resources to the engine. None of them
+//! decides which server is promoted.
+
+pub mod cluster;
+pub mod failover;
+pub mod fleet;
+pub(crate) mod hooks;
+pub mod quarantine;
+pub mod routing;
+pub(crate) mod shared;
+pub(crate) mod tasks;

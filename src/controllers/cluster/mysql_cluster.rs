@@ -1,0 +1,371 @@
+//! The `MysqlCluster` controller. Watches the custom resources and the nodes, runs one [`super::reconcile::Reconciler`]
+//! per cluster, and sends all changes to the engine on one bounded channel.
+//!
+//! A cluster that is being deleted is managed until its finalizer is removed (see [`crate::controllers::failover::finalizers`]). While the API
+//! server is unavailable, the last reported state stays in force and the watches reconnect automatically.
+
+use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
+
+use k8s_openapi::api::core::v1::Node;
+use kube::{
+    Api, Client, ResourceExt,
+    core::{DeserializeGuard, PartialObjectMeta, Resource},
+};
+use tokio::{
+    sync::{broadcast, mpsc, watch},
+    task::JoinHandle,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    change::{Change, ClusterChange, Refusal},
+    claims::Claims,
+    dereference::{Place, Places, key_of},
+    grouped::Grouped,
+    ownership::Owners,
+    reconcile::{Inputs, Reconciler},
+    status::Problem,
+    watches::Watches,
+};
+use crate::{
+    api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover},
+    controllers::{failover::finalizers::Finalizers, routing::ownership::RouteClaims},
+    core::model::id::ClusterKey,
+    k8s::{
+        audit::log_change,
+        recovery_switch::{Recoveries, RecoverySwitchReceiver},
+    },
+};
+
+/// Capacity of the queue of requests to read a cluster's Secrets again.
+const REREADS_MAX: usize = 64;
+
+/// The namespaces that the operator watches.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Scope {
+    /// All namespaces.
+    All,
+    /// Only the listed namespaces.
+    Namespaces(Vec<String>),
+}
+
+/// The `MysqlCluster` controller. Clones share their state.
+#[derive(Debug, Clone)]
+pub struct Controller {
+    client: DebugClient,
+    scope: Scope,
+    nodes: bool,
+    switch: RecoverySwitchReceiver,
+    changes: mpsc::Sender<ClusterChange>,
+    claims: Claims,
+    owners: Owners,
+    routes: RouteClaims,
+    finalizers: Finalizers,
+    reread: broadcast::Sender<ClusterKey>,
+    synced: watch::Sender<bool>,
+    known: watch::Sender<Known>,
+}
+
+/// The latest watched version of every `MysqlCluster`.
+pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
+
+/// Wrapper that implements `Debug` for the Kubernetes client.
+#[derive(Clone)]
+struct DebugClient(Client);
+
+impl Debug for DebugClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Client")
+    }
+}
+
+/// A running reconciler and the channels that feed it.
+struct Task {
+    object: watch::Sender<Arc<MysqlCluster>>,
+    registered: watch::Sender<Arc<MysqlRegistrationSpec>>,
+    handle: JoinHandle<()>,
+}
+
+/// State of the controller's main loop.
+struct LoopState {
+    controller: Controller,
+    places: watch::Sender<Places>,
+    tasks: BTreeMap<ClusterKey, Task>,
+    ending: BTreeMap<ClusterKey, JoinHandle<()>>,
+    unreadable: BTreeMap<ClusterKey, String>,
+    records: Grouped,
+    switchovers: Grouped,
+    operations: Grouped,
+    registrations: Grouped,
+    registered: BTreeMap<ClusterKey, Arc<MysqlRegistrationSpec>>,
+}
+
+impl Controller {
+    /// Creates a controller that sends its output to `changes`. The controller waits while that channel is full.
+    #[must_use]
+    pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
+        let reread = broadcast::Sender::new(REREADS_MAX);
+        let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
+        let (client, switch) = (DebugClient(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
+        let (claims, owners, routes, finalizers) = Default::default();
+        Self { client, scope, nodes: true, switch, changes, claims, owners, routes, finalizers, reread, synced, known }
+    }
+
+    /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
+    #[must_use]
+    pub fn with_nodes(self, nodes: bool) -> Self {
+        Self { nodes, ..self }
+    }
+
+    /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
+    #[must_use]
+    pub fn with_switch(self, switch: RecoverySwitchReceiver) -> Self {
+        Self { switch, ..self }
+    }
+
+    /// Returns a receiver that becomes true after the first list of clusters and of `MysqlFailover` records.
+    #[must_use]
+    pub fn synced(&self) -> watch::Receiver<bool> {
+        self.synced.subscribe()
+    }
+
+    /// Returns a receiver of all clusters with their latest status, including the rejected ones.
+    #[must_use]
+    pub fn known(&self) -> watch::Receiver<Known> {
+        self.known.subscribe()
+    }
+
+    /// Returns the registry of which `MysqlCluster` owns which replication topology.
+    #[must_use]
+    pub fn owners(&self) -> Owners {
+        self.owners.clone()
+    }
+
+    /// Returns the registry of the clusters' routes in external systems, such as DNS and proxies.
+    pub(crate) fn route_claims(&self) -> RouteClaims {
+        self.routes.clone()
+    }
+
+    /// Returns the tracker of the recovery finalizers on all clusters and `MysqlFailover` records.
+    #[must_use]
+    pub fn finalizers(&self) -> Finalizers {
+        self.finalizers.clone()
+    }
+
+    /// Makes the cluster's reconciler read its Secrets immediately. Called when a server rejects the credentials.
+    pub fn reread_secrets(&self, key: &ClusterKey) {
+        // Sending fails only if no reconciler is running, and then there are no Secrets to read.
+        drop(self.reread.send(key.clone()));
+    }
+
+    fn apis<K>(&self) -> Vec<Api<K>>
+    where
+        K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>,
+    {
+        let client = || self.client.0.clone();
+        match &self.scope {
+            Scope::All => vec![Api::all(client())],
+            Scope::Namespaces(names) => names.iter().map(|name| Api::namespaced(client(), name)).collect(),
+        }
+    }
+
+    /// Runs the controller until `stop` is cancelled.
+    pub async fn run(self, stop: CancellationToken) {
+        let mut clusters = Watches::<DeserializeGuard<MysqlCluster>>::new(self.apis());
+        let mut records = Watches::<DeserializeGuard<MysqlFailover>>::new(self.apis()).observed(log_change);
+        let mut switchovers = Watches::<DeserializeGuard<MysqlSwitchover>>::new(self.apis()).observed(log_change);
+        let mut operations = Watches::<DeserializeGuard<MysqlOperation>>::new(self.apis()).observed(log_change);
+        let mut registrations = Watches::<DeserializeGuard<MysqlRegistration>>::new(self.apis()).observed(log_change);
+        let nodes = self.nodes.then(|| Api::all(self.client.0.clone()));
+        let mut nodes = Watches::<PartialObjectMeta<Node>>::new(nodes.into_iter().collect());
+        let mut state = LoopState {
+            controller: self,
+            places: watch::Sender::new(Places::new()),
+            tasks: BTreeMap::new(),
+            ending: BTreeMap::new(),
+            unreadable: BTreeMap::new(),
+            records: Grouped::default(),
+            switchovers: Grouped::default(),
+            operations: Grouped::default(),
+            registrations: Grouped::default(),
+            registered: BTreeMap::new(),
+        };
+        // Load the registrations and the global recovery switch before any cluster starts, so that maintenance and a
+        // global pause apply from the first probe.
+        let mut switch = state.controller.switch.clone();
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = registrations.listed("MysqlRegistration") => state.update_registrations(registrations.objects()),
+        }
+        tokio::select! {
+            () = stop.cancelled() => return,
+            _known = switch.wait_for(Option::is_some) => {}
+        }
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => break,
+                () = clusters.changed("MysqlCluster") => state.update_clusters(clusters.objects()).await,
+                () = records.changed("MysqlFailover") => state.update_records(records.objects()).await,
+                () = switchovers.changed("MysqlSwitchover") => state.update_switchovers(switchovers.objects()).await,
+                () = operations.changed("MysqlOperation") => state.update_operations(operations.objects()).await,
+                () = registrations.changed("MysqlRegistration") => state.update_registrations(registrations.objects()),
+                () = state.records.due() => state.update_records(records.objects()).await,
+                () = state.switchovers.due() => state.update_switchovers(switchovers.objects()).await,
+                () = state.operations.due() => state.update_operations(operations.objects()).await,
+                () = nodes.changed("Node") => state.update_nodes(nodes.objects()),
+            }
+            let synced = clusters.complete_with(&records);
+            state.controller.synced.send_if_modified(|old| !std::mem::replace(old, *old || synced) && synced);
+        }
+        for task in state.tasks.into_values() {
+            task.handle.abort();
+        }
+    }
+}
+
+impl LoopState {
+    async fn send(&self, key: ClusterKey, what: Change) {
+        if self.controller.changes.send(ClusterChange { key, what }).await.is_err() {
+            tracing::debug!("dropping a cluster change because the engine has stopped");
+        }
+    }
+
+    async fn update_clusters(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlCluster>>) {
+        let found: Vec<_> = found.collect();
+        self.controller.finalizers.track_clusters(found.iter().map(|guard| guard.meta()));
+        let (mut present, mut unreadable) = (BTreeMap::new(), BTreeMap::new());
+        for guard in found {
+            match &guard.0 {
+                Ok(cluster) => drop(present.insert(key_of(cluster), cluster)),
+                Err(invalid) => {
+                    let key = ClusterKey { namespace: guard.namespace().unwrap_or_default(), name: guard.name_any() };
+                    unreadable.insert(key, (invalid.error.clone(), invalid.metadata.generation));
+                }
+            }
+        }
+        for (key, cluster) in &present {
+            self.update_cluster(key, cluster);
+        }
+        let gone: Vec<_> = self
+            .tasks
+            .keys()
+            .filter(|key| !present.contains_key(*key) && !unreadable.contains_key(*key))
+            .cloned()
+            .collect();
+        for key in gone {
+            if let Some(task) = self.tasks.remove(&key) {
+                // Dropping `task` closes the object's channel, which ends its reconciler.
+                self.controller.known.send_modify(|known| drop(known.remove(&key)));
+                self.controller.owners.remove(&key);
+                self.controller.routes.remove(&key);
+                self.ending.insert(key, task.handle);
+            }
+        }
+        self.ending.retain(|_, handle| !handle.is_finished());
+        for (key, (error, generation)) in &unreadable {
+            if self.unreadable.get(key) != Some(error) {
+                let problem = Problem { category: "Unreadable".to_owned(), message: error.clone() };
+                let changes = self.registered.get(key).map(|registered| registered.changes.clone()).unwrap_or_default();
+                let (generation, cluster_name) = (*generation, key.name.clone());
+                let refusal = Refusal { generation, cluster_name, problem, stop: false, changes };
+                self.send(key.clone(), Change::Invalid(refusal)).await;
+            }
+        }
+        // An object that could never be parsed has no reconciler to report its deletion, so report it here.
+        let removed = |key: &&ClusterKey| {
+            !present.contains_key(*key) && !unreadable.contains_key(*key) && !self.ending.contains_key(*key)
+        };
+        for key in self.unreadable.keys().filter(removed).cloned().collect::<Vec<_>>() {
+            self.send(key, Change::Gone).await;
+        }
+        self.unreadable = unreadable.into_iter().map(|(key, (error, _))| (key, error)).collect();
+    }
+
+    fn update_cluster(&mut self, key: &ClusterKey, cluster: &MysqlCluster) {
+        if let Some(task) = self.tasks.get(key) {
+            task.object.send_if_modified(|old| {
+                let new = **old != *cluster;
+                if new {
+                    *old = Arc::new(cluster.clone());
+                    self.publish(key, old);
+                }
+                new
+            });
+            return;
+        }
+        let object = Arc::new(cluster.clone());
+        self.publish(key, &object);
+        let object = watch::Sender::new(object);
+        let registered = watch::Sender::new(self.registered.get(key).cloned().unwrap_or_default());
+        let inputs = Inputs {
+            object: object.subscribe(),
+            places: self.places.subscribe(),
+            acts: self.controller.switch.clone(),
+            registered: registered.subscribe(),
+            reread: self.controller.reread.subscribe(),
+            claims: self.controller.claims.clone(),
+            changes: self.controller.changes.clone(),
+        };
+        let reconciler = Reconciler::new(&self.controller.client.0, key.clone(), inputs);
+        let before = self.ending.remove(key);
+        let handle = tokio::spawn(async move {
+            // If an earlier object had the same name, its reconciler must report the deletion first.
+            if let Some(before) = before {
+                drop(before.await);
+            }
+            Box::pin(reconciler.run()).await;
+        });
+        self.tasks.insert(key.clone(), Task { object, registered, handle });
+    }
+
+    fn publish(&self, key: &ClusterKey, object: &Arc<MysqlCluster>) {
+        self.controller.owners.register(key, object);
+        self.controller.routes.register(key, object);
+        self.controller.known.send_modify(|known| drop(known.insert(key.clone(), Arc::clone(object))));
+    }
+
+    async fn update_records(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlFailover>>) {
+        let found: Vec<_> = found.collect();
+        self.controller.finalizers.track_records(&found);
+        for (key, now) in self.records.changes(found.into_iter(), |record| &record.spec.cluster_name) {
+            self.send(key, Change::Records(now)).await;
+        }
+    }
+
+    async fn update_switchovers(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlSwitchover>>) {
+        for (key, now) in self.switchovers.changes(found, |request| &request.spec.cluster_name) {
+            self.send(key, Change::Switchovers(now)).await;
+        }
+    }
+
+    async fn update_operations(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlOperation>>) {
+        for (key, now) in self.operations.changes(found, |request| &request.spec.cluster_name) {
+            self.send(key, Change::Operations(now)).await;
+        }
+    }
+
+    fn update_registrations<'a>(&mut self, found: impl Iterator<Item = &'a DeserializeGuard<MysqlRegistration>>) {
+        // A `MysqlRegistration` has the same name as its `MysqlCluster`.
+        for (key, group) in self.registrations.changes(found, |one| one.metadata.name.as_deref().unwrap_or_default()) {
+            match group.into_iter().next() {
+                Some(one) => drop(self.registered.insert(key.clone(), Arc::new(one.spec))),
+                None => drop(self.registered.remove(&key)),
+            }
+            let Some(task) = self.tasks.get(&key) else { continue };
+            let now = self.registered.get(&key).cloned().unwrap_or_default();
+            task.registered.send_if_modified(|old| std::mem::replace(old, Arc::clone(&now)) != now);
+        }
+    }
+
+    fn update_nodes<'a>(&mut self, found: impl Iterator<Item = &'a PartialObjectMeta<Node>>) {
+        let places: Places = found.map(|node| (node.name_any(), Place::of(node.labels()))).collect();
+        self.places.send_if_modified(|old| {
+            let new = *old != places;
+            *old = places;
+            new
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,311 @@
+//! Implements the engine's ports for one cluster: MySQL sessions, records, routing, leadership and the clock.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicUsize, Ordering},
+};
+
+use tokio::sync::watch;
+
+use super::{
+    failpoint::passing,
+    inputs::{self, Objects},
+};
+use crate::{
+    controllers::{
+        failover::{
+            jobs::FailoverJobs, operations::Operations, records::Records, reporter::RecoveryReporter,
+            switchovers::Switchovers,
+        },
+        hooks::Hooks,
+        routing::services::Routing,
+    },
+    core::{
+        failover::{
+            recovery::{FailedRole, JobReservation, Recovery},
+            request::Request,
+            switchover::Checked,
+        },
+        maintain::operation::Report,
+        model::{
+            action::{Action, ActionError},
+            id::{ClusterKey, ServerAddr},
+            membership::Membership,
+            observation::Observation,
+            snapshot::scope::Scope,
+            time::Mono,
+        },
+    },
+    engine::{
+        clock::SystemClock,
+        facts::History,
+        ports::{Clock, Jobs, Journal, JournalError, Leadership, Servers},
+        recovery_limiter::{RecoveryLimiter, RecoveryPermit},
+    },
+    mysql::execute::MysqlServers,
+    telemetry::metrics::Metrics,
+};
+
+/// Adapters through which the engine reaches MySQL and Kubernetes.
+pub(crate) struct ClusterPorts {
+    pub(crate) servers: Arc<MysqlServers>,
+    pub(crate) records: Records,
+    pub(crate) switchovers: Switchovers,
+    /// `None` in a failover Job, because only the operator executes MysqlOperation objects.
+    pub(crate) operations: Option<Operations>,
+    /// Holds `None` if the cluster has no primary Service.
+    pub(crate) routing: watch::Receiver<Option<Arc<Routing>>>,
+    /// `None` in a failover Job, because only the operator runs hooks.
+    pub(crate) hooks: Option<Hooks>,
+    /// Source of the permission to act: the operator's Lease, or a Job's executor lease.
+    pub(crate) leadership: Arc<dyn Leadership>,
+    /// `None` if this process does not delegate failovers to Jobs.
+    pub(crate) jobs: Option<FailoverJobs>,
+    pub(crate) clock: SystemClock,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) reporter: RecoveryReporter,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) limiter: RecoveryLimiter,
+}
+
+/// Coordinates a shutdown or step-down with the tasks that act on servers. Clones share their state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Shutdown {
+    /// Whether this process is about to stop or step down.
+    started: Arc<AtomicBool>,
+    /// Whether a failover was blocked because of the shutdown.
+    failover_blocked: Arc<AtomicBool>,
+    /// Number of statements that allow or block writes, have had no response, and may still reach their server.
+    pending_statements: Arc<AtomicUsize>,
+}
+
+impl Shutdown {
+    /// Blocks the start of new recoveries.
+    pub(crate) fn begin(&self) {
+        self.started.store(true, Ordering::SeqCst);
+    }
+
+    /// Fails once the shutdown has begun. A recovery that started now could be interrupted, and clients would have to
+    /// wait for the next leader to resume it.
+    fn check_running(&self) -> Result<(), JournalError> {
+        if self.started.load(Ordering::SeqCst) {
+            return Err(JournalError::Unavailable(
+                "this operator replica is shutting down or giving up leadership".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks whether `recovery` may start, just before its record is created. Remembers a blocked failover, because
+    /// that cluster's clients now wait for the next leader.
+    fn check_recovery(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let permitted = self.check_running();
+        if permitted.is_err() && recovery.part == FailedRole::Primary && !recovery.cause.is_switchover() {
+            self.failover_blocked.store(true, Ordering::SeqCst);
+        }
+        permitted
+    }
+
+    /// Checks whether a blocked failover is waiting for the next leader.
+    pub(crate) fn has_blocked_failover(&self) -> bool {
+        self.failover_blocked.load(Ordering::SeqCst)
+    }
+
+    /// Checks whether a statement that allows or blocks writes may still reach a server.
+    pub(crate) fn has_pending_statement(&self) -> bool {
+        self.pending_statements.load(Ordering::SeqCst) > 0
+    }
+
+    /// Counts a statement as pending until the server responds. It stays pending forever if contact with the server
+    /// fails or the future is dropped.
+    async fn track<T>(&self, statement: impl Future<Output = Result<T, ActionError>>) -> Result<T, ActionError> {
+        self.pending_statements.fetch_add(1, Ordering::SeqCst);
+        let result = statement.await;
+        if !matches!(result, Err(ActionError::Contact { .. })) {
+            self.pending_statements.fetch_sub(1, Ordering::SeqCst);
+        }
+        result
+    }
+}
+
+impl std::fmt::Debug for ClusterPorts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ClusterWorld").field("records", &self.records).finish_non_exhaustive()
+    }
+}
+
+impl ClusterPorts {
+    /// Notifies the hooks and the telemetry that the record was written.
+    fn written(&self, recovery: &Recovery) {
+        if let Some(hooks) = &self.hooks {
+            hooks.recorded(recovery);
+        }
+        self.reporter.written(recovery, &self.metrics, self.clock.now());
+    }
+}
+
+impl Servers for ClusterPorts {
+    async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
+        // Track statements that allow or block writes. The next leader must not find a server writable that becomes
+        // read-only a moment later, or the reverse.
+        let (name, tracked) = (action.name(), matches!(action, Action::Unfence | Action::BlockWrites));
+        let act = self.servers.act(addr, action, budget_ms);
+        let act = async { if tracked { self.shutdown.track(act).await } else { act.await } };
+        passing(name, Box::pin(act)).await
+    }
+
+    fn set_scope(&self, scope: &Scope) {
+        self.servers.set_scope(scope);
+    }
+}
+
+impl Journal for ClusterPorts {
+    async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        self.shutdown.check_recovery(recovery)?;
+        passing("Begin", Box::pin(self.records.begin(recovery))).await?;
+        self.written(recovery);
+        match &self.hooks {
+            Some(hooks) => hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed),
+            None => Ok(()),
+        }
+    }
+
+    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
+        self.limiter.try_acquire(cluster, priority, now)
+    }
+
+    async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        passing(&format!("Save:{:?}", recovery.phase), Box::pin(self.records.save(recovery))).await?;
+        self.written(recovery);
+        Ok(())
+    }
+
+    async fn history(&self) -> Result<History, JournalError> {
+        let (records, switchovers) = futures::try_join!(self.records.all(), self.switchovers.all())?;
+        let objects = Objects { records: Arc::new(records), switchovers: Arc::new(switchovers), ..Objects::default() };
+        // Operations are not listed, because that would delay the failover.
+        Ok(History { operations: None, ..inputs::history(&objects, self.records.key()) })
+    }
+
+    async fn claim(&self, name: &str, executor: &str, over: Option<&JobReservation>) -> Result<Recovery, JournalError> {
+        let recovery = passing("TakeOver", Box::pin(self.records.claim(name, executor, over))).await?;
+        if let Some(over) = over {
+            // The Job may have changed the endpoints, so drop the cached routing state.
+            let routing = self.routing.borrow().clone();
+            if let Some(routing) = routing {
+                routing.forget().await;
+            }
+            self.reporter.taken_back(&recovery, &over.reason, &self.metrics);
+        }
+        Ok(recovery)
+    }
+
+    async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
+        passing("Refuse", Box::pin(self.records.refuse(name, reason))).await
+    }
+
+    async fn checked(&self, request: &Request, checked: Checked) -> Result<Checked, JournalError> {
+        if checked.servers().is_some() {
+            self.shutdown.check_running()?;
+        }
+        let checked = match &self.hooks {
+            Some(hooks) => Box::pin(hooks.check(request, checked)).await,
+            None => checked,
+        };
+        passing("Checked", Box::pin(self.switchovers.checked(request, &checked))).await?;
+        Ok(checked)
+    }
+
+    async fn report(&self, report: &Report) -> Result<(), JournalError> {
+        let Some(operations) = &self.operations else { return Ok(()) };
+        passing("Report", Box::pin(operations.report(report))).await
+    }
+
+    async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+        passing("Members", Box::pin(self.records.members(from, to))).await
+    }
+
+    async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {
+        let Some(routing) = self.routing.borrow().clone() else { return Ok(()) };
+        let still_leader = || self.leader_until().is_some_and(|until| until > self.clock.now());
+        let failpoint = if primary.is_some() { "Route" } else { "Withdraw" };
+        match passing(failpoint, routing.publish_if(primary, still_leader)).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(JournalError::Unavailable(
+                "the primary Service was not updated, because the leader Lease or executor lease may have expired"
+                    .to_owned(),
+            )),
+            Err(error) => Err(JournalError::Unavailable(error.to_string())),
+        }
+    }
+}
+
+impl Jobs for ClusterPorts {
+    fn job_for(&self, record: &str, request: &str) -> Option<String> {
+        self.jobs.as_ref().map(|jobs| jobs.name(record, request))
+    }
+
+    async fn start_job(&self, recovery: &Recovery) -> Result<(), String> {
+        match self.jobs.as_ref().zip(recovery.job.as_ref()) {
+            Some((jobs, job)) => passing("StartJob", jobs.start(&job.name, &recovery.record)).await,
+            None => {
+                Err("Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image"
+                    .to_owned())
+            }
+        }
+    }
+
+    async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        passing("Leave", Box::pin(self.records.delegate_to_job(recovery))).await?;
+        self.written(recovery);
+        Ok(())
+    }
+}
+
+impl Leadership for ClusterPorts {
+    fn leader_until(&self) -> Option<Mono> {
+        self.leadership.leader_until()
+    }
+}
+
+impl Clock for ClusterPorts {
+    fn now(&self) -> Mono {
+        self.clock.now()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.clock.wall_ms()
+    }
+
+    async fn sleep_ms(&self, ms: u64) {
+        self.clock.sleep_ms(ms).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        core::model::observation::{Failure, FailureKind},
+        testing::snapshot::addr,
+    };
+
+    #[tokio::test]
+    async fn statement_without_a_response_stays_pending() {
+        let shutdown = Shutdown::default();
+        shutdown.track(async { Ok(()) }).await.unwrap();
+        let refused = ActionError::Precondition { server: addr("r1"), reason: "too late".to_owned() };
+        assert!(shutdown.track(async { Err::<(), _>(refused) }).await.is_err());
+        assert!(!shutdown.has_pending_statement());
+        {
+            let mut waits = std::pin::pin!(shutdown.track(std::future::pending::<Result<(), _>>()));
+            assert!(futures::poll!(waits.as_mut()).is_pending());
+        }
+        assert!(shutdown.has_pending_statement(), "an abandoned statement may still reach the server");
+        let silent = Shutdown::default();
+        let failure = Failure { at: Mono(1), kind: FailureKind::Silent, message: String::new() };
+        let contact = ActionError::Contact { server: addr("r1"), failure };
+        assert!(silent.track(async { Err::<(), _>(contact) }).await.is_err());
+        assert!(silent.has_pending_statement());
+    }
+}

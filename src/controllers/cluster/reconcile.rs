@@ -1,0 +1,402 @@
+//! The task that reconciles one `MysqlCluster`: it resolves references, validates the spec, claims ownership of the
+//! name, servers and routes, and sends the result to the engine. It never connects to MySQL and never writes to the API
+//! server.
+//!
+//! It runs again when the object, its pods, their nodes or the ownership claims change. It also runs every few seconds,
+//! to read the Secrets and to drop expired entries. A rejected object is reported once, and again only after a change.
+//! While the API server is unavailable, the last reported state stays in force.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt, stream::BoxStream};
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::core::v1::{Pod, Secret},
+    apimachinery::pkg::apis::meta::v1::LabelSelector,
+};
+use kube::{
+    Api, Client, ResourceExt,
+    core::Selector,
+    runtime::watcher::{self, Event},
+};
+
+use tokio::{
+    sync::{broadcast, mpsc, watch},
+    time::{Instant, sleep_until},
+};
+
+use super::{
+    change::{Change, ClusterChange, Refusal},
+    claims::{Claimant, Claims, Duplicate},
+    dereference::{Places, PodServer, Secrets, servers_of},
+    previous_account::PreviousAccount,
+    registration::merge_registration,
+    status::{Problem, is_managed},
+    validate::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
+};
+use crate::{
+    api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
+    controllers::{
+        failover::records::{membership::membership, rebuild::rebuilds},
+        quarantine::export_job::exported_servers,
+    },
+    core::{
+        diagnose::discovery::SERVERS_MAX,
+        maintain::rebuild::Rebuild,
+        model::{
+            id::{ClusterKey, ServerAddr},
+            membership::Membership,
+        },
+        report::reason::Reason,
+    },
+    k8s::{
+        cache,
+        mirror::Mirror,
+        recovery_switch::{Recoveries, RecoverySwitchReceiver},
+        secrets::SecretError,
+    },
+};
+
+/// Time between two reads of the Secrets.
+const SECRETS_EVERY: Duration = Duration::from_secs(10);
+/// Time between two reads while a Secret is unusable. It is short, so that a fix takes effect quickly.
+const SECRETS_RETRY: Duration = Duration::from_secs(2);
+
+/// Channels and shared state of one reconciler.
+#[derive(Debug)]
+pub struct Inputs {
+    /// Latest version of the `MysqlCluster`.
+    pub object: watch::Receiver<Arc<MysqlCluster>>,
+    /// Zone and region of each node.
+    pub places: watch::Receiver<Places>,
+    /// Global switch for automatic recoveries.
+    pub acts: RecoverySwitchReceiver,
+    /// Spec of the cluster's `MysqlRegistration`.
+    pub registered: watch::Receiver<Arc<MysqlRegistrationSpec>>,
+    /// Clusters whose Secrets must be read again immediately.
+    pub reread: broadcast::Receiver<ClusterKey>,
+    /// Ownership of names, servers and routes, shared by all reconcilers.
+    pub claims: Claims,
+    /// Channel to the engine.
+    pub changes: mpsc::Sender<ClusterChange>,
+}
+
+/// Watch on the pods that match `spec.podSelector`.
+struct Pods {
+    selector: LabelSelector,
+    stream: BoxStream<'static, watcher::Result<Event<Pod>>>,
+    mirror: Mirror<Pod>,
+    /// The last watch event was an error, and it has been logged.
+    failing: bool,
+    /// Message of a list error (400 or 403) that retrying will not fix.
+    refused: Option<String>,
+}
+
+/// All inputs of a reconcile result. If they are unchanged, the result is not sent to the engine again.
+#[derive(Debug, Clone, PartialEq)]
+struct Fingerprint {
+    uid: Option<String>,
+    generation: Option<i64>,
+    primary: Option<String>,
+    epoch: Option<i64>,
+    exported: BTreeMap<ServerAddr, String>,
+    rebuilds: BTreeMap<ServerAddr, Rebuild>,
+    rebuilt: Option<String>,
+    semi_sync: Option<Membership>,
+    secrets: Result<Secrets, String>,
+    pods: BTreeMap<ServerAddr, PodServer>,
+    maintenance: BTreeSet<ServerAddr>,
+    registered: MysqlRegistrationSpec,
+    recoveries: Recoveries,
+    problem: Option<String>,
+}
+
+/// The task that reconciles one `MysqlCluster`.
+pub struct Reconciler {
+    client: Client,
+    secrets_api: Api<Secret>,
+    key: ClusterKey,
+    inputs: Inputs,
+    secrets: Option<Result<Secrets, SecretError>>,
+    secrets_due: Instant,
+    previous_account: PreviousAccount,
+    pods: Option<Result<Pods, String>>,
+    last_sent: Option<Fingerprint>,
+    /// The last validation succeeded. Only a valid object claims a name, servers and routes.
+    valid: bool,
+    /// The engine is running with this or an earlier version of the object.
+    in_force: bool,
+    /// The conflict for which the last ownership claim was rejected.
+    duplicate: Option<Duplicate>,
+}
+
+impl std::fmt::Debug for Reconciler {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Reconciler").field("key", &self.key).field("last_sent", &self.last_sent).finish_non_exhaustive()
+    }
+}
+
+impl Reconciler {
+    /// Creates the reconciler for the cluster `key`.
+    #[must_use]
+    pub fn new(client: &Client, key: ClusterKey, inputs: Inputs) -> Self {
+        Self {
+            client: client.clone(),
+            secrets_api: Api::namespaced(client.clone(), &key.namespace),
+            key,
+            inputs,
+            secrets: None,
+            secrets_due: Instant::now(),
+            previous_account: PreviousAccount::default(),
+            pods: None,
+            last_sent: None,
+            valid: false,
+            in_force: false,
+            duplicate: None,
+        }
+    }
+
+    /// Runs until the `MysqlCluster` is deleted or the channel to the engine is closed.
+    pub async fn run(mut self) {
+        let mut claims = self.inputs.claims.changes();
+        loop {
+            let cluster = Arc::clone(&self.inputs.object.borrow_and_update());
+            self.watch_pods(&cluster.spec);
+            let known = self.secrets.as_ref().and_then(|read| read.as_ref().ok());
+            if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.are_of(&cluster.spec)) {
+                Box::pin(self.read_secrets(&cluster.spec)).await;
+            }
+            if self.send_if_changed(&cluster).await.is_err() {
+                return;
+            }
+            let (due, key) = (self.secrets_due, self.key.clone());
+            tokio::select! {
+                changed = self.inputs.object.changed() => if changed.is_err() { break },
+                () = next_pods(&key, &mut self.pods) => {}
+                Ok(()) = self.inputs.places.changed() => {}
+                Ok(()) = self.inputs.registered.changed() => {}
+                Ok(()) = self.inputs.acts.changed() => {}
+                Ok(()) = claims.changed() => {}
+                Ok(wanted) = self.inputs.reread.recv() => if wanted == key { self.secrets_due = Instant::now() },
+                () = sleep_until(due) => {}
+            }
+        }
+        self.inputs.claims.release(&self.key);
+        // Sending fails only if the receiver is gone, so the error can be ignored.
+        drop(self.inputs.changes.send(ClusterChange { key: self.key, what: Change::Gone }).await);
+    }
+
+    /// Starts, replaces or stops the pod watch when `spec.podSelector` changes.
+    fn watch_pods(&mut self, spec: &MysqlClusterSpec) {
+        let Some(selector) = &spec.pod_selector else {
+            self.pods = None;
+            return;
+        };
+        if matches!(&self.pods, Some(Ok(pods)) if pods.selector == *selector) {
+            return;
+        }
+        let parsed = Selector::try_from(selector.clone()).map_err(|error| error.to_string());
+        self.pods = Some(parsed.map(|parsed| {
+            let api = Api::<Pod>::namespaced(self.client.clone(), &self.key.namespace);
+            let stream = cache::watch(api, watcher::Config::default().labels_from(&parsed));
+            Pods { selector: selector.clone(), stream, mirror: Mirror::default(), failing: false, refused: None }
+        }));
+    }
+
+    /// Reads the Secrets. The previous values stay in use while the API server is unavailable.
+    async fn read_secrets(&mut self, spec: &MysqlClusterSpec) {
+        let read = Secrets::read(&self.secrets_api, spec).await;
+        let wait = if read.is_ok() { SECRETS_EVERY } else { SECRETS_RETRY };
+        self.secrets_due = Instant::now() + wait;
+        let known = match self.secrets.take() {
+            Some(Ok(known)) => Some(known),
+            _ => None,
+        };
+        self.secrets = Some(match (read, known) {
+            (Err(SecretError::Call(error)), Some(known)) if known.are_of(spec) => {
+                tracing::warn!(cluster = %self.key, %error, "failed to reread the Secrets; using the previous values");
+                // Keep the normal interval: fast retries from all clusters would add load to an API server that is
+                // already slow.
+                self.secrets_due = Instant::now() + SECRETS_EVERY;
+                Ok(known)
+            }
+            (read, _) => read,
+        });
+    }
+
+    /// Returns the selected pods as servers, or `None` while their first list is pending.
+    fn pods(&self, port: u16) -> Option<Result<BTreeMap<ServerAddr, PodServer>, Invalid>> {
+        match &self.pods {
+            None => Some(Ok(BTreeMap::new())),
+            Some(Err(error)) => Some(Err(Invalid::Selector(error.clone()))),
+            Some(Ok(pods)) if !pods.mirror.complete() => {
+                pods.refused.clone().map(|error| Err(Invalid::Selector(error)))
+            }
+            Some(Ok(pods)) => {
+                let servers = servers_of(pods.mirror.objects(), &self.inputs.places.borrow(), port);
+                Some(match pods.mirror.objects().find_map(|pod| cache::excess(&pod.metadata)) {
+                    Some(excess) => Err(Invalid::Selector(excess.to_owned())),
+                    None if servers.len() > SERVERS_MAX => {
+                        Err(Invalid::Selector(format!("more than the limit of {SERVERS_MAX} running pods match")))
+                    }
+                    None => Ok(servers),
+                })
+            }
+        }
+    }
+
+    /// Sends the desired state or the rejection to the engine, unless nothing has changed. Returns `Err` if the channel
+    /// is closed.
+    async fn send_if_changed(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
+        let Some(pods) = self.pods(cluster.spec.port) else { return Ok(()) };
+        let now = Timestamp::now();
+        let (spec, selected) = (&cluster.spec, pods.as_ref().ok().cloned().unwrap_or_default());
+        let (listed, maintenance) = match pods.and_then(|pods| servers(spec, &pods)) {
+            Ok(servers) => {
+                let maintenance = under_maintenance(&spec.maintenance, &servers, spec.port, now);
+                (servers.into_keys().collect(), maintenance)
+            }
+            Err(error) => (BTreeSet::new(), Err(error)),
+        };
+        let registered = MysqlRegistrationSpec::clone(&self.inputs.registered.borrow()).at(now);
+        let fingerprint = self.fingerprint(cluster, &selected, &maintenance, registered);
+        if self.last_sent.as_ref() == Some(&fingerprint) && self.claim(cluster, &listed) == self.duplicate {
+            return Ok(());
+        }
+        let validated = maintenance.and_then(|_| self.desired(cluster, &selected, now));
+        self.valid = validated.is_ok();
+        self.duplicate = self.claim(cluster, &listed);
+        self.in_force = self.duplicate.is_none() && (self.valid || self.in_force);
+        let what = match self.duplicate.clone().map_or(validated, |duplicate| Err(duplicate.into())) {
+            Ok(desired) => {
+                Change::Desired(Box::new(merge_registration(desired, &fingerprint.registered, &fingerprint.recoveries)))
+            }
+            Err(error) => Change::Invalid(Refusal {
+                generation: cluster.metadata.generation,
+                cluster_name: cluster_name(cluster),
+                problem: Problem { category: error.category().to_owned(), message: error.to_string() },
+                stop: matches!(error, Invalid::Duplicate(_)),
+                changes: fingerprint.registered.changes.clone(),
+            }),
+        };
+        self.last_sent = Some(fingerprint);
+        self.inputs.changes.send(ClusterChange { key: self.key.clone(), what }).await.map_err(drop)
+    }
+
+    /// Claims ownership of the cluster name, the `listed` servers and the routes of a valid object, and returns any
+    /// conflict. An invalid object keeps the ownership of its version that is still in force, and otherwise owns
+    /// nothing.
+    fn claim(&self, cluster: &MysqlCluster, listed: &BTreeSet<ServerAddr>) -> Option<Duplicate> {
+        let claims = &self.inputs.claims;
+        if !self.valid {
+            if !self.in_force {
+                claims.release(&self.key);
+            }
+            return None;
+        }
+        if let Some(managed) = is_managed(cluster) {
+            claims.set_managed(&self.key, managed);
+        }
+        let wanted = Claimant {
+            created: cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0),
+            uid: cluster.uid().unwrap_or_default(),
+            cluster_name: cluster_name(cluster),
+            servers: listed.iter().filter(|server| !is_known_replica(cluster, server)).cloned().collect(),
+            routes: routes(&self.key, &cluster.spec),
+        };
+        claims.claim(&self.key, wanted)
+    }
+
+    fn desired(
+        &mut self,
+        cluster: &MysqlCluster,
+        pods: &BTreeMap<ServerAddr, PodServer>,
+        now: Timestamp,
+    ) -> Result<Desired, Invalid> {
+        match &self.secrets {
+            Some(Ok(secrets)) => {
+                let mut desired = validate(cluster, secrets, pods, now)?;
+                desired.connect.account_before = self.previous_account.update(&desired.connect.account, &cluster.spec);
+                Ok(desired)
+            }
+            Some(Err(error)) => Err(Invalid::Unusable { category: error.category(), message: error.to_string() }),
+            None => Err(Invalid::Unusable {
+                category: Reason::ApiUnavailable.name(),
+                message: "the cluster's Secrets have not been read yet".to_owned(),
+            }),
+        }
+    }
+
+    fn fingerprint(
+        &self,
+        cluster: &MysqlCluster,
+        pods: &BTreeMap<ServerAddr, PodServer>,
+        outcome: &Result<BTreeSet<ServerAddr>, Invalid>,
+        registered: MysqlRegistrationSpec,
+    ) -> Fingerprint {
+        let status = cluster.status.as_ref();
+        let secrets = match &self.secrets {
+            Some(Ok(secrets)) => Ok(secrets.clone()),
+            Some(Err(error)) => Err(error.to_string()),
+            None => Err(String::new()),
+        };
+        Fingerprint {
+            uid: cluster.uid(),
+            generation: cluster.metadata.generation,
+            primary: status.and_then(|status| status.primary.clone()),
+            epoch: status.and_then(|status| status.epoch),
+            exported: status.map(exported_servers).unwrap_or_default(),
+            rebuilds: status.map(rebuilds).unwrap_or_default(),
+            rebuilt: status.and_then(|status| status.rebuilt.clone()),
+            semi_sync: status.and_then(|status| status.semi_sync.as_ref()).and_then(membership),
+            secrets,
+            pods: pods.clone(),
+            maintenance: outcome.as_ref().ok().cloned().unwrap_or_default(),
+            registered,
+            recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
+            problem: outcome.as_ref().err().map(ToString::to_string),
+        }
+    }
+}
+
+/// Checks whether the status lists `server` and names another server as the primary. Such a server is not claimed by
+/// address, because a multi-source replica can be in two clusters. [`super::ownership`] decides by server identity
+/// whether it is one.
+fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
+    let Some(status) = &cluster.status else { return false };
+    let address = server.to_string();
+    status.primary.as_ref().is_some_and(|primary| *primary != address)
+        && status.servers.iter().any(|known| known.address == address)
+}
+
+/// Waits until the selected pods may have changed. Never returns if there is no pod watch.
+async fn next_pods(cluster: &ClusterKey, pods: &mut Option<Result<Pods, String>>) {
+    let Some(Ok(pods)) = pods else { return std::future::pending().await };
+    loop {
+        match pods.stream.next().await {
+            Some(Ok(event)) => {
+                pods.failing = false;
+                if pods.mirror.apply(event) {
+                    return;
+                }
+            }
+            Some(Err(error)) => {
+                match std::mem::replace(&mut pods.failing, true) {
+                    true => tracing::debug!(%cluster, %error, "pod watch is still failing"),
+                    false => tracing::warn!(%cluster, %error, "failed to watch the selected pods; retrying"),
+                }
+                if let watcher::Error::InitialListFailed(kube::Error::Api(status)) = error
+                    && matches!(status.code, 400 | 403)
+                {
+                    pods.refused = Some(status.message);
+                    return;
+                }
+            }
+            None => return std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Applies the settings that are stored outside a `MysqlCluster` to its desired state.
+
+use std::sync::Arc;
+
+use super::validate::{Desired, promotion_rule};
+use crate::{api::MysqlRegistrationSpec, core::model::id::ServerAddr, k8s::recovery_switch::Recoveries};
+
+/// Merges a cluster's registration and the global recovery switch into its desired state.
+///
+/// Servers with a registered downtime or maintenance are put under maintenance, and registered promotion rules are
+/// added. If recoveries are disabled globally, the cluster is paused.
+#[must_use]
+pub fn merge_registration(
+    mut desired: Desired,
+    registered: &MysqlRegistrationSpec,
+    recoveries: &Recoveries,
+) -> Desired {
+    if let Recoveries::Disabled(reason) = recoveries {
+        (desired.policy.paused, desired.policy.all_paused) = (true, Some(reason.clone()));
+    }
+    let addr = |server: &str| server.parse::<ServerAddr>().ok();
+    let downtimes = registered.downtimes.iter().chain(&registered.maintenance);
+    desired.policy.maintenance.extend(downtimes.filter_map(|entry| addr(&entry.server)));
+    let rules = registered.candidates.iter().filter_map(|one| Some((addr(&one.server)?, promotion_rule(one.rule))));
+    desired.policy.promotion.registered = rules.collect();
+    desired.registered = Arc::new(registered.clone());
+    desired
+}

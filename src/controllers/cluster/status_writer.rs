@@ -1,0 +1,462 @@
+//! Writes the status of one `MysqlCluster`, by compare-and-swap and only while this process is the leader.
+//!
+//! The status is written only when its content has changed, and normally at most once a second. Urgent changes, such as
+//! a new primary or the end of a recovery, are written sooner.
+//!
+//! The `MysqlFailover` record reports the progress of a running recovery. Most recoveries finish within two seconds, so
+//! the cluster's status is held back for that long and one write then reports the whole result.
+
+use std::{sync::Arc, time::Duration};
+
+use jiff::Timestamp;
+use kube::{Api, Client, api::PostParams};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::status::{StatusInput, render};
+use crate::{
+    api::{FIELD_MANAGER, MysqlClusterStatus, mysql_cluster::DurabilityMode},
+    controllers::failover::records::stored::{StoredCluster, clusters, parse_spec},
+    core::model::id::ClusterKey,
+    k8s::deadline::{CallError, call},
+};
+
+/// Minimum time between two ordinary status writes.
+const PACE: Duration = Duration::from_secs(1);
+/// Minimum time between a status write and a following urgent one. It lets the several changes of a failover share one
+/// write.
+const URGENT_PACE: Duration = Duration::from_millis(300);
+/// Delay after a failed write, and between two checks of whether this process has become the leader.
+const RETRY: Duration = Duration::from_secs(1);
+/// Debounce time, so that changes that happen together share one write.
+const DEBOUNCE: Duration = Duration::from_millis(100);
+/// Time for which status writes are held back after a recovery starts. The recovery raises the epoch by
+/// compare-and-swap on the same object, and a conflict with a status write would delay the failover.
+const RECOVERY_HOLD: Duration = Duration::from_secs(2);
+/// Time for which status writes are held back after the primary stops responding. A failover may start at any moment,
+/// and its compare-and-swap on the same object must not conflict with a status write.
+const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
+/// Minimum time between two urgent status writes while a recovery is running.
+const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
+/// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
+const RECOVERY_PACE: Duration = Duration::from_secs(3);
+/// Maximum number of compare-and-swap attempts for one write.
+const CAS_ATTEMPTS_MAX: u32 = 5;
+/// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
+const WRITES_MAX: usize = 8;
+
+/// The permits for status writes, which the writers of all clusters share.
+#[derive(Debug, Clone)]
+pub(crate) struct WritePermits(Arc<Semaphore>);
+
+impl Default for WritePermits {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(WRITES_MAX)))
+    }
+}
+
+/// The part of the stored object that decides whether a write is needed.
+#[derive(Debug)]
+struct Stored {
+    status: Option<MysqlClusterStatus>,
+    /// The stored spec does not enable semi-sync, so `status.semiSync` must be removed. This is read from the stored
+    /// object because the engine's view may be older than its spec.
+    ends_semi_sync: bool,
+}
+
+impl Stored {
+    fn of(object: &StoredCluster) -> Self {
+        let ends_semi_sync = parse_spec(object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
+        Self { status: object.status.clone(), ends_semi_sync }
+    }
+
+    /// Returns the status to write, or `None` if the stored status is up to date.
+    fn update(&self, input: &StatusInput) -> Option<MysqlClusterStatus> {
+        let mut status = render(input, &self.status.clone().unwrap_or_default(), Timestamp::now());
+        status.semi_sync.take_if(|_| self.ends_semi_sync);
+        Some(status).filter(|status| self.status.as_ref() != Some(status))
+    }
+}
+
+/// The writer of one cluster's status.
+#[derive(Debug)]
+pub struct StatusWriter {
+    api: Api<StoredCluster>,
+    key: ClusterKey,
+    newest: Option<Stored>,
+    pace: Duration,
+    permits: WritePermits,
+}
+
+impl StatusWriter {
+    /// Creates the status writer for the cluster `key`.
+    #[must_use]
+    pub fn new(client: &Client, key: &ClusterKey) -> Self {
+        Self {
+            api: clusters(client, &key.namespace),
+            key: key.clone(),
+            newest: None,
+            pace: PACE,
+            permits: WritePermits::default(),
+        }
+    }
+
+    /// Shares the limit on concurrent writes with the writers of other clusters.
+    #[must_use]
+    pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
+        Self { permits, ..self }
+    }
+
+    /// Overrides the minimum time between two ordinary writes.
+    #[must_use]
+    pub fn with_pace(mut self, pace: Duration) -> Self {
+        self.pace = pace;
+        self
+    }
+
+    /// Keeps the stored status in sync with `input` until its sender is dropped. `is_leader` is checked before every write.
+    pub async fn run(mut self, mut input: watch::Receiver<Option<StatusInput>>, is_leader: impl Fn() -> bool) {
+        let mut written: Option<StatusInput> = None;
+        let (mut last, mut held_since, mut permit) = (None, None, None);
+        loop {
+            let wanted = input.borrow_and_update().clone();
+            let due = wanted.filter(|wanted| written.as_ref() != Some(wanted));
+            let Some(wanted) = due else {
+                permit = None;
+                if input.changed().await.is_err() {
+                    return;
+                }
+                sleep(DEBOUNCE).await;
+                continue;
+            };
+            held_since = hold_duration(&wanted).map(|_| held_since.unwrap_or_else(Instant::now));
+            let until = self.earliest(&wanted, written.as_ref(), last, held_since);
+            if Instant::now() < until {
+                permit = None;
+                tokio::select! {
+                    () = sleep_until(until) => {}
+                    changed = input.changed() => {
+                        if changed.is_err() {
+                            return;
+                        }
+                        sleep(DEBOUNCE).await;
+                    }
+                }
+                continue;
+            }
+            if !is_leader() {
+                // Another leader may write the status in the meantime, so discard the cached one.
+                (written, self.newest, permit) = (None, None, None);
+                sleep(RETRY).await;
+                continue;
+            }
+            let Some(writing) = permit.take() else {
+                // The state and the leadership can change during this wait, so both are checked again.
+                permit = Arc::clone(&self.permits.0).acquire_owned().await.ok();
+                continue;
+            };
+            let result = Box::pin(self.write(&wanted)).await;
+            drop(writing);
+            match result {
+                Err(error) if !error.is_not_found() => {
+                    tracing::warn!(cluster = %self.key, %error, "failed to write the MysqlCluster status; retrying");
+                    sleep(RETRY).await;
+                }
+                _ => written = Some(wanted),
+            }
+            last = Some(Instant::now());
+        }
+    }
+
+    /// Returns the earliest time at which `wanted` may be written. `written` is the previous write and `last` is its
+    /// time. `held_since` is the time since which writes have been held back for a failover.
+    fn earliest(
+        &self,
+        wanted: &StatusInput,
+        written: Option<&StatusInput>,
+        last: Option<Instant>,
+        held_since: Option<Instant>,
+    ) -> Instant {
+        let urgent = written.is_none_or(|old| old.urgent_part() != wanted.urgent_part());
+        let pace = match (wanted.is_recovering(), urgent) {
+            (false, true) => URGENT_PACE.min(self.pace),
+            (false, false) => self.pace,
+            (true, true) => RECOVERY_URGENT_PACE,
+            (true, false) => RECOVERY_PACE,
+        };
+        let held = held_since.zip(hold_duration(wanted)).map(|(held_since, duration)| held_since + duration);
+        let paced = last.map(|last| last + pace);
+        paced.max(held).unwrap_or_else(Instant::now)
+    }
+
+    /// Writes the status if it differs from the stored one. Returns whether it wrote.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn write(&mut self, input: &StatusInput) -> Result<bool, CallError> {
+        // A recovery writes its new epoch directly to the stored status, which makes the cached copy stale.
+        let is_stale = |stored: &Stored| input.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
+        self.newest.take_if(|stored| is_stale(stored) || stored.update(input).is_some());
+        if self.newest.is_some() {
+            return Ok(false);
+        }
+        let mut object = self.read().await?;
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        for attempt in 1.. {
+            let stored = Stored::of(&object);
+            let Some(status) = stored.update(input) else {
+                self.newest = Some(stored);
+                return Ok(false);
+            };
+            object.status = Some(status);
+            let put = self.api.replace_status(&self.key.name, &params, &object);
+            match call("write the status of the MysqlCluster", put).await {
+                Ok(written) => {
+                    self.newest = Some(Stored::of(&written));
+                    return Ok(true);
+                }
+                Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => object = self.read().await?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
+    }
+
+    async fn read(&self) -> Result<StoredCluster, CallError> {
+        call("read the MysqlCluster", self.api.get(&self.key.name)).await
+    }
+}
+
+/// Returns how long to hold back `wanted`, so that the write does not conflict with a failover's write to the same
+/// object.
+fn hold_duration(wanted: &StatusInput) -> Option<Duration> {
+    if wanted.is_recovering() { Some(RECOVERY_HOLD) } else { wanted.primary_unreachable().then_some(UNREACHABLE_HOLD) }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::StatusWriter as Shower;
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        controllers::cluster::status::{
+            Problem,
+            tests::{shown, view},
+        },
+        core::model::id::Epoch,
+        testing::api_server::ApiServer,
+    };
+
+    fn server() -> ApiServer {
+        let server = ApiServer::new();
+        server.put(
+            "mysqlclusters",
+            &json!({
+                "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
+                "metadata": { "name": "shop", "namespace": "default" },
+                "spec": { "credentials": { "secretName": "s" }, "servers": [{ "host": "db-1" }] },
+            }),
+        );
+        server
+    }
+
+    fn writer(server: &ApiServer) -> StatusWriter {
+        let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
+        StatusWriter::new(&server.client(), &key).with_pace(Duration::from_millis(500))
+    }
+
+    fn status(server: &ApiServer) -> serde_json::Value {
+        server.object("mysqlclusters", "default", "shop").unwrap()["status"].clone()
+    }
+
+    async fn soon(what: impl Fn() -> bool) {
+        for _ in 0..300 {
+            if what() {
+                return;
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        panic!("the condition was not met within 3 s");
+    }
+
+    #[tokio::test]
+    async fn status_of_an_idle_cluster_is_written_once() {
+        let server = server();
+        let mut writer = writer(&server);
+        assert!(writer.write(&shown()).await.unwrap());
+        for _ in 0..3 {
+            assert!(!writer.write(&shown()).await.unwrap());
+        }
+        // A newly started process reads the stored status and finds it up to date.
+        assert!(!self::writer(&server).write(&shown()).await.unwrap());
+        assert_eq!(server.writes().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn status_fields_of_other_writers_are_preserved() {
+        let server = server();
+        let mut writer = writer(&server);
+        writer.write(&shown()).await.unwrap();
+        let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
+        object["status"]["epoch"] = json!(7);
+        object["status"]["lastSwitchover"] =
+            json!({ "record": "x", "time": "2026-01-01T00:00:00Z", "phase": "Succeeded" });
+        object["spec"]["durability"] = json!({ "mode": "SemiSync", "acks": 1 });
+        object["status"]["semiSync"] = json!({ "source": "db-1:3306", "acks": 1, "ackers": ["db-2:3306"] });
+        server.put("mysqlclusters", &object);
+        let mut changed = shown();
+        changed.view.as_mut().unwrap().servers.pop();
+        assert!(writer.write(&changed).await.unwrap());
+        assert_eq!(status(&server)["epoch"], 7);
+        assert_eq!(status(&server)["lastSwitchover"]["record"], "x");
+        assert_eq!(status(&server)["semiSync"]["ackers"], json!(["db-2:3306"]), "the stored spec enables semi-sync");
+        assert_eq!(status(&server)["answering"], "1/1");
+    }
+
+    #[tokio::test]
+    async fn unparsable_spec_is_reported_in_the_status() {
+        let server = server();
+        let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
+        object["spec"]["durability"] = json!({ "mode": "OfANewerVersion" });
+        object["status"]["semiSync"] = json!({ "source": "db-1:3306", "acks": 1, "ackers": ["db-2:3306"] });
+        server.put("mysqlclusters", &object);
+        let problem = Problem { category: "Unreadable".to_owned(), message: "unknown variant".to_owned() };
+        writer(&server).write(&StatusInput { problem: Some(problem), ..shown() }).await.unwrap();
+        let conditions = status(&server)["conditions"].as_array().unwrap().clone();
+        assert!(conditions.iter().any(|condition| condition["reason"] == "Unreadable"), "{conditions:?}");
+        assert_eq!(status(&server)["semiSync"]["acks"], 1, "the last valid spec stays in force");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn ordinary_changes_are_batched_but_a_new_epoch_is_written_promptly() {
+        let server = server();
+        let (sender, receiver) = watch::channel(Some(shown()));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        soon(|| status(&server)["answering"] == "2/2").await;
+        for count in 0..20 {
+            let mut changed = shown();
+            changed.view.as_mut().unwrap().analyses[0].message = format!("it lags {count}");
+            sender.send_replace(Some(changed));
+            sleep(Duration::from_millis(2)).await;
+        }
+        soon(|| status(&server)["analyses"][0]["message"] == "it lags 19").await;
+        assert!(server.writes().len() <= 4, "{}", server.writes().len());
+        let mut promoted = shown();
+        promoted.view = Some(crate::core::report::status::ClusterView { epoch: Epoch(4), ..view() });
+        let started = Instant::now();
+        sender.send_replace(Some(promoted));
+        soon(|| status(&server)["epoch"] == 4).await;
+        assert!(started.elapsed() < Duration::from_millis(400), "{:?}", started.elapsed());
+        drop(sender);
+        task.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn status_write_is_held_back_at_the_start_of_a_recovery() {
+        let server = server();
+        let of = |epoch, recovering| {
+            let view = crate::core::report::status::ClusterView {
+                epoch: Epoch(epoch),
+                recovering: Some(recovering),
+                ..view()
+            };
+            Some(StatusInput { view: Some(view), ..shown() })
+        };
+        let (sender, receiver) = watch::channel(of(3, Epoch(4)));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        sleep(Duration::from_millis(300)).await;
+        assert_eq!(server.writes().len(), 0);
+        sender.send_replace(of(4, Epoch(4)));
+        soon(|| status(&server)["epoch"] == 4).await;
+        task.abort();
+    }
+
+    #[tokio::test]
+    async fn short_recovery_causes_one_status_write_without_a_conflict() {
+        let server = server();
+        let of = |epoch, recovering: Option<u64>| {
+            let recovering = recovering.map(Epoch);
+            let view = crate::core::report::status::ClusterView { epoch: Epoch(epoch), recovering, ..view() };
+            Some(StatusInput { view: Some(view), ..shown() })
+        };
+        let (sender, receiver) = watch::channel(of(3, None));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        soon(|| status(&server)["epoch"] == 3).await;
+        sender.send_replace(of(3, Some(4)));
+        let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
+        object["status"]["epoch"] = json!(4);
+        server.put("mysqlclusters", &object);
+        for _ in 0..4 {
+            sleep(Duration::from_millis(100)).await;
+            sender.send_replace(of(4, Some(4)));
+        }
+        let mut finished = of(4, None);
+        finished.as_mut().and_then(|shown| shown.view.as_mut()).unwrap().primary = Some("db-2:3306".parse().unwrap());
+        sender.send_replace(finished);
+        soon(|| status(&server)["primary"] == "db-2:3306").await;
+        sleep(Duration::from_millis(700)).await;
+        assert_eq!(server.writes().len(), 2, "{:?}", server.writes());
+        task.abort();
+    }
+
+    #[tokio::test]
+    async fn unreachable_primary_is_reported_after_a_delay_if_no_failover_starts() {
+        let server = server();
+        let (sender, receiver) = watch::channel(Some(shown()));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        soon(|| status(&server)["answering"] == "2/2").await;
+        sleep(Duration::from_millis(400)).await;
+        let mut silent = shown();
+        let view = silent.view.as_mut().unwrap();
+        view.writable =
+            crate::core::report::status::ConditionValue::new(None, "Unreachable", "db-1:3306 does not respond");
+        sender.send_replace(Some(silent));
+        sleep(Duration::from_millis(600)).await;
+        assert_eq!(server.writes().len(), 1, "the write is held back in case a failover starts");
+        soon(|| status(&server)["conditions"][4]["reason"] == "Unreachable").await;
+        task.abort();
+    }
+
+    #[tokio::test]
+    async fn long_recovery_is_reported_while_it_runs() {
+        let server = server();
+        let recovering = |message: &str| {
+            let mut view = crate::core::report::status::ClusterView { recovering: Some(Epoch(3)), ..view() };
+            view.analyses[0].message = message.to_owned();
+            Some(StatusInput { view: Some(view), ..shown() })
+        };
+        let (sender, receiver) = watch::channel(recovering("first"));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        soon(|| status(&server)["conditions"][7]["reason"] == "Recovering").await;
+        for message in ["second", "third"] {
+            sleep(Duration::from_millis(600)).await;
+            sender.send_replace(recovering(message));
+        }
+        sleep(Duration::from_millis(300)).await;
+        assert_eq!(server.writes().len(), 1, "ordinary changes are delayed");
+        let mut blocked = recovering("third");
+        let view = blocked.as_mut().and_then(|shown| shown.view.as_mut()).unwrap();
+        view.writable =
+            crate::core::report::status::ConditionValue::new(Some(false), "Blocked", "waiting for a semi-sync replica");
+        sender.send_replace(blocked);
+        soon(|| status(&server)["conditions"][4]["reason"] == "Blocked").await;
+        assert_eq!(server.writes().len(), 2);
+        task.abort();
+    }
+
+    #[tokio::test]
+    async fn standby_writes_no_status() {
+        let server = server();
+        let (_sender, receiver) = watch::channel(Some(shown()));
+        let task = tokio::spawn(writer(&server).run(receiver, || false));
+        sleep(Duration::from_millis(100)).await;
+        task.abort();
+        assert_eq!(server.writes().len(), 0);
+    }
+}

@@ -1,0 +1,99 @@
+//! Connects the engine of one cluster to the ownership registry: reports its servers, and filters what its status shows.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::{ClusterResources, ROUND};
+use crate::{
+    controllers::{
+        cluster::{
+            change::Refusal,
+            ownership::{Footprint, Observed, Owners, Ownership},
+            status::Problem,
+        },
+        tasks::next_round,
+    },
+    core::{model::id::ClusterKey, report::status::ClusterView},
+    engine::{cluster_state::ClusterState, facts::History},
+    telemetry::{
+        event::{Event, cluster::InvalidCluster},
+        metrics::Metrics,
+    },
+};
+
+/// Reports the cluster's servers whenever the engine publishes them, and at least once per round, until the engine stops.
+pub(super) async fn report(
+    owners: Owners,
+    key: ClusterKey,
+    mut published: watch::Receiver<Option<Arc<ClusterState>>>,
+    history: watch::Receiver<History>,
+) {
+    while next_round(&mut published, ROUND).await {
+        let Some(picture) = published.borrow_and_update().clone() else { continue };
+        let running = picture.view.as_ref().is_some_and(|view| view.recovering.is_some());
+        let (unfinished, has_work) = {
+            let history = history.borrow();
+            let operations = history.operations.as_ref().is_some_and(|operations| !operations.is_empty());
+            let unfinished = history.unfinished.is_some() || history.relocating.is_some();
+            (unfinished, operations || !history.requests.is_empty() || !history.past.is_empty())
+        };
+        let footprint = Footprint::of(&picture.snapshot, &picture.policy);
+        owners.report(&key, &Observed { footprint, recovering: running || unfinished, has_work });
+    }
+}
+
+/// Returns a check of whether the object owns its topology at that moment.
+pub(super) fn is_owner(ownership: Option<watch::Receiver<Ownership>>) -> impl Fn() -> bool + Send + Sync {
+    move || ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner)
+}
+
+/// Whether a view may be written to the status. Only the owner records a primary, because an object with a recorded
+/// primary acts immediately after an operator restart.
+pub(super) fn visible(view: &ClusterView, ownership: &Ownership) -> bool {
+    match ownership {
+        Ownership::Owner => true,
+        Ownership::NoPrimary => view.primary.is_none(),
+        Ownership::Pending | Ownership::Conflict(_) => false,
+    }
+}
+
+/// The state of an object in conflict, in the form that the HTTP API has for refused objects.
+pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Option<ClusterResources> {
+    let (Ownership::Conflict(conflict), Some(desired)) = (ownership, &resources.desired) else { return None };
+    let refusal = Refusal {
+        generation: desired.generation,
+        cluster_name: desired.policy.cluster_name.clone(),
+        problem: conflict.problem(),
+        stop: true,
+        changes: desired.registered.changes.clone(),
+    };
+    Some(ClusterResources { desired: None, refusal: Some(refusal), objects: resources.objects.clone() })
+}
+
+/// Logs the start and the end of a conflict once, and keeps the condition metrics in step with the status.
+#[derive(Debug, Default)]
+pub(super) struct ConflictLog(Option<Problem>);
+
+impl ConflictLog {
+    /// Returns the conflict that the status must report.
+    pub(super) fn update(&mut self, cluster: &ClusterKey, ownership: &Ownership, metrics: &Metrics) -> Option<Problem> {
+        let problem = match ownership {
+            Ownership::Conflict(conflict) => Some(conflict.problem()),
+            _ => None,
+        };
+        if let Some(Problem { category, message }) = &problem {
+            if self.0 != problem {
+                InvalidCluster { cluster, reason: category, message }.emit(metrics);
+            }
+            for (condition, value) in [("Stalled", true), ("Ready", false), ("FailoverReady", false)] {
+                metrics.condition(cluster, condition, Some(value));
+            }
+        } else if self.0.is_some() {
+            tracing::info!(%cluster, "the conflict with another MysqlCluster has ended");
+            metrics.condition(cluster, "Stalled", Some(false));
+        }
+        self.0.clone_from(&problem);
+        problem
+    }
+}

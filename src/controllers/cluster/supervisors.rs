@@ -1,0 +1,218 @@
+//! Runs one supervisor per MysqlCluster, and refuses requests for clusters that do not exist.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    inputs::{ClusterResources, Objects},
+    supervisor,
+};
+use crate::{
+    controllers::{
+        cluster::{
+            change::{Change, ClusterChange},
+            leadership,
+            mysql_cluster::Controller,
+        },
+        failover::{orphans::Orphans, records::history::ended},
+        shared::Shared,
+        tasks::{Task, spawn},
+    },
+    core::model::id::ClusterKey,
+    telemetry::{
+        event::{
+            Event,
+            cluster::{ClusterRemoved, InvalidCluster},
+        },
+        metrics::RecoveryOutcome,
+    },
+};
+
+/// Existing cluster and its supervisor task.
+struct Supervised {
+    uid: Option<String>,
+    resources: watch::Sender<ClusterResources>,
+    task: Option<Task>,
+}
+
+/// Dispatches changes from the controller to the supervisors of all clusters.
+struct Supervisor<'a> {
+    shared: &'a Shared,
+    clusters: BTreeMap<ClusterKey, Supervised>,
+    objects: BTreeMap<ClusterKey, Objects>,
+    /// Tasks that refuse requests for clusters that do not exist.
+    orphans: Orphans,
+    /// Whether the initial list of records has been read. A supervisor that starts after that knows of all unfinished
+    /// recoveries.
+    started: bool,
+}
+
+/// Runs one supervisor per cluster. When `stop` is cancelled, lets running recoveries finish first. `controller` keeps
+/// delivering `changes` during that wait, because a leader that is shutting down must still learn that a cluster was
+/// paused.
+pub(crate) async fn supervise(
+    shared: &Shared,
+    controller: Controller,
+    changes: mpsc::Receiver<ClusterChange>,
+    ready: &watch::Sender<bool>,
+    stop: &CancellationToken,
+) {
+    let (synced, stop_controller) = (controller.synced(), CancellationToken::new());
+    let _stop_controller = stop_controller.clone().drop_guard();
+    let leading = shared.clone();
+    // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
+    let finalizers = controller.finalizers().run(shared.low_priority_client.clone(), move || leading.leads());
+    let _finalizers = spawn(finalizers);
+    tokio::spawn(controller.run(stop_controller));
+    dispatch(shared, changes, synced, ready, stop).await;
+}
+
+/// Processes changes until the channel closes, or until `stop` is cancelled and running recoveries have finished. No
+/// supervisor starts before the records have been read.
+pub(crate) async fn dispatch(
+    shared: &Shared,
+    mut changes: mpsc::Receiver<ClusterChange>,
+    mut synced: watch::Receiver<bool>,
+    ready: &watch::Sender<bool>,
+    stop: &CancellationToken,
+) {
+    let mut supervisor = Supervisor {
+        shared,
+        clusters: BTreeMap::new(),
+        objects: BTreeMap::new(),
+        orphans: Orphans::default(),
+        started: false,
+    };
+    let ended = async {
+        stop.cancelled().await;
+        leadership::drain_recoveries(shared).await;
+    };
+    let mut ended = std::pin::pin!(ended);
+    loop {
+        tokio::select! {
+            () = &mut ended => return,
+            change = changes.recv() => match change {
+                Some(change) => supervisor.apply(change),
+                None => return,
+            },
+            Ok(()) = synced.changed() => {}
+        }
+        if !supervisor.started && *synced.borrow() && changes.is_empty() {
+            supervisor.start_all();
+            ready.send_replace(true);
+        }
+    }
+}
+
+impl Supervisor<'_> {
+    fn start_all(&mut self) {
+        self.started = true;
+        for (key, entry) in &mut self.clusters {
+            entry.start(self.shared, key);
+        }
+        for key in self.objects.keys().cloned().collect::<Vec<_>>() {
+            self.update_orphan(&key);
+        }
+    }
+
+    /// Starts or updates the task that refuses requests for a missing cluster. Stops it if the cluster exists or no
+    /// object refers to it.
+    fn update_orphan(&mut self, key: &ClusterKey) {
+        match self.objects.get(key) {
+            Some(objects) if self.started && !self.clusters.contains_key(key) => {
+                self.orphans.update(self.shared, key, objects.clone());
+            }
+            _ => self.orphans.remove(key),
+        }
+    }
+
+    fn apply(&mut self, ClusterChange { key, what }: ClusterChange) {
+        match what {
+            Change::Gone => {
+                self.clusters.remove(&key);
+                ClusterRemoved { cluster: &key }.emit(&self.shared.metrics);
+                self.update_orphan(&key);
+            }
+            Change::Records(records) => {
+                let before = self.objects.get(&key).map(|objects| Arc::clone(&objects.records)).unwrap_or_default();
+                // Every operator replica counts finished recoveries from the records, whichever process executed them,
+                // because the metrics of a Job are never scraped.
+                if self.started && self.clusters.contains_key(&key) {
+                    for (phase, record) in ended(&before, &records) {
+                        let outcome = RecoveryOutcome::of(phase);
+                        outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
+                        // Only the leader sends the trace, to avoid duplicates.
+                        if self.shared.leads() {
+                            self.shared.traces.ended(&key, record, &self.shared.metrics);
+                        }
+                    }
+                }
+                self.update_objects(&key, |objects| objects.records = Arc::new(records));
+            }
+            Change::Switchovers(all) => self.update_objects(&key, |objects| objects.switchovers = Arc::new(all)),
+            Change::Operations(all) => self.update_objects(&key, |objects| objects.operations = Arc::new(all)),
+            Change::Desired(desired) => {
+                self.shared.metrics.condition(&key, "Stalled", Some(false));
+                let uid = Some(desired.uid.clone());
+                let desired = Arc::new(*desired);
+                self.entry(&key, uid).resources.send_modify(|resources| {
+                    resources.desired = Some(desired);
+                    resources.refusal = None;
+                });
+            }
+            Change::Invalid(refusal) => {
+                let (reason, message) = (&*refusal.problem.category, &*refusal.problem.message);
+                InvalidCluster { cluster: &key, reason, message }.emit(&self.shared.metrics);
+                self.entry(&key, None).resources.send_modify(|resources| {
+                    resources.desired = resources.desired.take().filter(|_| !refusal.stop);
+                    resources.refusal = Some(refusal);
+                });
+            }
+        }
+        let resources = self.clusters.get(&key).map(|entry| entry.resources.borrow().clone());
+        self.shared.registry.refuse(&key, resources.filter(ClusterResources::refused));
+    }
+
+    /// Applies a change to the records, switchovers or operations of a cluster, and passes it to the cluster's
+    /// supervisor.
+    fn update_objects(&mut self, key: &ClusterKey, change: impl FnOnce(&mut Objects)) {
+        let objects = self.objects.entry(key.clone()).or_default();
+        change(objects);
+        if let Some(entry) = self.clusters.get(key) {
+            entry.resources.send_modify(|resources| resources.objects = objects.clone());
+        }
+        if objects.is_empty() {
+            self.objects.remove(key);
+        }
+        self.update_orphan(key);
+    }
+
+    /// Returns the entry for `key`, and creates it if necessary. An object with the same name but another UID is a
+    /// different cluster and gets a new supervisor.
+    fn entry(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Supervised {
+        let other = |entry: &Supervised| entry.uid.is_some() && uid.is_some() && entry.uid != uid;
+        if self.clusters.get(key).is_some_and(other) {
+            self.clusters.remove(key);
+        }
+        self.orphans.remove(key);
+        let objects = self.objects.get(key).cloned().unwrap_or_default();
+        let entry = self.clusters.entry(key.clone()).or_insert_with(|| {
+            let resources = ClusterResources { objects, ..ClusterResources::default() };
+            Supervised { uid: None, resources: watch::Sender::new(resources), task: None }
+        });
+        entry.uid = uid.or(entry.uid.take());
+        if self.started && entry.task.is_none() {
+            entry.start(self.shared, key);
+        }
+        entry
+    }
+}
+
+impl Supervised {
+    fn start(&mut self, shared: &Shared, key: &ClusterKey) {
+        let task = supervisor::run(shared.clone(), key.clone(), self.resources.subscribe());
+        self.task = Some(spawn(task));
+    }
+}

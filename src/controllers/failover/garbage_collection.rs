@@ -1,0 +1,109 @@
+//! Housekeeping for records, switchovers and operations. Marks acknowledged recoveries in their status, and deletes
+//! finished objects beyond the configured retention.
+
+use jiff::Timestamp;
+use kube::{Api, Client};
+
+use super::super::cluster::inputs::Objects;
+use crate::{
+    api::MysqlFailover,
+    controllers::{
+        cluster::inputs::ClusterResources,
+        failover::{
+            operations,
+            records::history::{acknowledge, surplus},
+            retention, switchovers,
+        },
+    },
+    core::model::{id::ClusterKey, policy::Failover},
+    k8s::deadline::CallError,
+};
+
+/// Runs the housekeeping for one cluster whenever its objects change.
+pub(crate) struct GarbageCollector {
+    client: Client,
+    key: ClusterKey,
+    done: Option<Objects>,
+}
+
+impl GarbageCollector {
+    pub(crate) const fn new(client: Client, key: ClusterKey) -> Self {
+        Self { client, key, done: None }
+    }
+
+    /// Clears the cached state after a loss of leadership, because another leader may change the objects.
+    pub(crate) fn forget(&mut self) {
+        self.done = None;
+    }
+
+    pub(crate) async fn collect(&mut self, resources: &ClusterResources) {
+        if self.done.as_ref().is_some_and(|done| done.same(&resources.objects)) {
+            return;
+        }
+        let Some(desired) = &resources.desired else { return };
+        let result = self.sweep(&resources.objects, &desired.policy.failover).await;
+        if let Err(error) = &result {
+            tracing::warn!(cluster = %self.key, %error, "failed to update or delete finished failovers, switchovers and operations");
+        }
+        // Do not retry after a 4xx rejection, which the API server would only repeat.
+        if result.as_ref().err().is_none_or(CallError::is_refusal) {
+            self.done = Some(resources.objects.clone());
+        }
+    }
+
+    async fn sweep(&self, objects: &Objects, policy: &Failover) -> Result<(), CallError> {
+        let Objects { records, switchovers, operations } = objects;
+        let Failover { keep_records: keep, block_ms, .. } = *policy;
+        let now = Timestamp::now();
+        let name = &self.key.name;
+        let api: Api<MysqlFailover> = Api::namespaced(self.client.clone(), &self.key.namespace);
+        for record in records.iter() {
+            acknowledge(&api, record).await?;
+        }
+        retention::remove(&api, &surplus(records, name, keep, block_ms, now)).await?;
+        let api = Api::namespaced(self.client.clone(), &self.key.namespace);
+        retention::remove(&api, &retention::surplus(&switchovers::finished_switchovers(switchovers, name), keep, now))
+            .await?;
+        let api = Api::namespaced(self.client.clone(), &self.key.namespace);
+        retention::remove(&api, &retention::surplus(&operations::finished_operations(operations, name), keep, now))
+            .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        api::MysqlSwitchover,
+        testing::{api_server::ApiServer, snapshot::policy},
+    };
+
+    #[tokio::test]
+    async fn finished_switchovers_beyond_the_retention_limit_are_deleted() {
+        let server = ApiServer::new();
+        for minute in 1..4 {
+            let time = format!("2026-01-01T00:0{minute}:00Z");
+            let ended = json!({ "type": "Complete", "status": "True", "reason": "Succeeded", "message": "", "lastTransitionTime": time });
+            server.put(
+                "mysqlswitchovers",
+                &json!({
+                    "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
+                    "metadata": { "name": format!("shop-{minute}"), "generateName": "shop-", "namespace": "prod" },
+                    "spec": { "clusterName": "shop" }, "status": { "phase": "Succeeded", "conditions": [ended] },
+                }),
+            );
+        }
+        let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
+        let api: Api<MysqlSwitchover> = Api::namespaced(server.client(), &key.namespace);
+        let all = async || api.list(&kube::api::ListParams::default()).await.unwrap().items;
+        let objects = Objects { switchovers: Arc::new(all().await), ..Objects::default() };
+        let policy = Failover { keep_records: 1, ..policy().failover };
+        GarbageCollector::new(server.client(), key).sweep(&objects, &policy).await.unwrap();
+        let left: Vec<_> = all().await.iter().map(kube::ResourceExt::name_any).collect();
+        assert_eq!(left, ["shop-3"]);
+    }
+}

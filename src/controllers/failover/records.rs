@@ -1,0 +1,414 @@
+//! Persists recoveries in `MysqlFailover` objects (records) and in `status.epoch` of their cluster.
+//!
+//! The record of an automatic failover has a deterministic name (`<cluster>-<epoch>`), so the API server creates it
+//! only once. The process that writes itself into `status.executor` by compare-and-swap executes the recovery. The new
+//! epoch takes effect when a second compare-and-swap writes it to the cluster's status.
+//!
+//! A call can take effect and still return an error, so the object is read again after an ambiguous failure. See
+//! docs/safety.md, "Failing over", rule 1.
+
+mod create;
+pub mod executor;
+pub(crate) mod finalizer;
+pub mod history;
+pub mod hooks;
+pub mod membership;
+pub mod rebuild;
+mod requests;
+pub(crate) mod stored;
+pub mod translate;
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
+use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
+use tokio::sync::Mutex;
+
+use crate::{
+    api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
+    core::{
+        failover::recovery::{FailedRole, Phase, Recovery},
+        model::id::ClusterKey,
+    },
+    engine::{ports::JournalError, recovery_limiter::RecoveryLimiter},
+    k8s::{
+        cache,
+        conditions::{self, DesiredCondition},
+        deadline::{CallError, within},
+    },
+    telemetry::metrics::phase_name,
+};
+use stored::StoredCluster;
+use translate::{read_phase, status_of};
+
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
+const CAS_ATTEMPTS_MAX: u32 = 5;
+/// Deadline for each API call about a record. It is short, because these calls are on the failover path.
+pub(crate) const BUDGET: Duration = Duration::from_secs(2);
+
+/// Store for the recovery records and the failover state of one cluster.
+#[derive(Debug)]
+pub struct Records {
+    clusters: Api<StoredCluster>,
+    records: Api<MysqlFailover>,
+    key: ClusterKey,
+    budget: Duration,
+    /// Duration of this Job's executor lease, in seconds: how long the leader waits for a renewal. `None` in the
+    /// operator, whose authority is the leader election Lease.
+    lease_s: Option<u32>,
+    /// The latest version of the running recovery's record that this process has written or read.
+    newest: Mutex<Option<MysqlFailover>>,
+    /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
+    /// has no permission to do.
+    limiter: Option<RecoveryLimiter>,
+}
+
+/// Decision of one compare-and-swap attempt on an object's status.
+enum Swap<S> {
+    /// Write this status.
+    Write(S),
+    /// The stored status is already as desired.
+    Done,
+}
+
+fn unavailable(error: &CallError) -> JournalError {
+    JournalError::Unavailable(error.to_string())
+}
+
+/// Converts an error from reading or writing the existing record `name`. If the record was deleted, its executor has
+/// lost it and must stop.
+fn record_error(name: &str, error: &CallError) -> JournalError {
+    if error.is_not_found() {
+        JournalError::Lost(format!("MysqlFailover {name} was deleted"))
+    } else {
+        unavailable(error)
+    }
+}
+
+/// Returns the error for a compare-and-swap that has used up its attempts.
+fn contended(kind: &str, name: &str) -> JournalError {
+    JournalError::Unavailable(format!("repeated write conflicts on {kind} {name}"))
+}
+
+/// Returns a message that names the executor of the record `name`.
+fn executed_by(name: &str, executor: Option<&str>) -> String {
+    match executor {
+        Some(executor) => format!("MysqlFailover {name} is being executed by {executor}"),
+        None => format!("MysqlFailover {name} has no executor"),
+    }
+}
+
+fn params() -> PostParams {
+    PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
+}
+
+impl Records {
+    /// Creates the store for the cluster `key`.
+    #[must_use]
+    pub fn new(client: &Client, key: ClusterKey) -> Self {
+        let clusters = stored::clusters(client, &key.namespace);
+        let records = Api::namespaced(client.clone(), &key.namespace);
+        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest: Mutex::new(None), limiter: None }
+    }
+
+    /// Overrides the deadline for each API call.
+    #[must_use]
+    pub fn with_budget(mut self, budget: Duration) -> Self {
+        self.budget = budget;
+        self
+    }
+
+    /// Creates the record of a recovery and raises the cluster's epoch by compare-and-swap. Idempotent.
+    ///
+    /// # Errors
+    ///
+    /// - [`JournalError::Lost`] if another recovery has the epoch or another executor has the record.
+    /// - [`JournalError::Forbidden`] if permission to create the record is denied.
+    /// - [`JournalError::Unavailable`] if it is unknown whether the writes took effect.
+    pub async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        // Take the start time before any API call. The record's timings count from it, and it should be the moment at
+        // which the failure was confirmed.
+        let recovery = &Recovery { began_ms: Timestamp::now().as_millisecond().try_into().ok(), ..recovery.clone() };
+        if recovery.cause.is_forced() {
+            return Box::pin(self.begin_request(recovery)).await;
+        }
+        let cluster = self.cluster().await?;
+        let name = recovery.record.clone();
+        epoch_swap(&cluster, &name, recovery)?;
+        // A Job works only on an existing record, and has no permission to create one.
+        let (protected, record) = match self.lease_s {
+            Some(_) => (None, self.record(&name).await),
+            None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
+        };
+        let (cluster, record) = (protected.unwrap_or(cluster), record?);
+        // The record's unique name already admits only one recovery for this epoch, so the two writes can run
+        // concurrently.
+        let written = Box::pin(self.write(record, recovery, WriteAccess::Begin));
+        let epoch = Box::pin(self.raise_epoch(cluster, &name, recovery));
+        let (written, epoch) = tokio::join!(written, epoch);
+        written.and(epoch)
+    }
+
+    /// Writes the record's status, and removes the finalizers if the recovery has finished.
+    ///
+    /// # Errors
+    /// As [`Self::begin`].
+    pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let record = self.cached_or_read(&recovery.record).await?;
+        Box::pin(self.write(record, recovery, WriteAccess::Own)).await?;
+        if recovery.phase.finished() {
+            Box::pin(self.release()).await;
+        }
+        Ok(())
+    }
+
+    async fn cluster(&self) -> Result<StoredCluster, JournalError> {
+        let get = self.clusters.get(&self.key.name);
+        within(self.budget, "read the MysqlCluster", get).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the namespace and name of the cluster.
+    #[must_use]
+    pub fn key(&self) -> &ClusterKey {
+        &self.key
+    }
+
+    /// Lists the records of the namespace. As in the watch, their metadata is trimmed and unreadable ones are left out.
+    ///
+    /// # Errors
+    /// [`JournalError::Unavailable`].
+    pub async fn all(&self) -> Result<Vec<MysqlFailover>, JournalError> {
+        let api =
+            Api::<DeserializeGuard<MysqlFailover>>::namespaced(self.records.clone().into_client(), &self.key.namespace);
+        let found = within(self.budget, "list the MysqlFailovers", Box::pin(cache::list(&api))).await;
+        Ok(found.map_err(|error| unavailable(&error))?.into_iter().filter_map(|guard| guard.0.ok()).collect())
+    }
+
+    async fn record(&self, name: &str) -> Result<MysqlFailover, JournalError> {
+        let get = self.records.get(name);
+        within(self.budget, "read the MysqlFailover", get).await.map_err(|error| record_error(name, &error))
+    }
+
+    /// Takes the cached version of the record `name`, or reads the record if another one or none is cached.
+    async fn cached_or_read(&self, name: &str) -> Result<MysqlFailover, JournalError> {
+        let newest = self.newest.lock().await.take().filter(|record| record.name_any() == name);
+        match newest {
+            Some(record) => Ok(record),
+            None => self.record(name).await,
+        }
+    }
+
+    /// Writes the record's status by compare-and-swap, if `access` entitles this process to do so.
+    async fn write(
+        &self,
+        mut record: MysqlFailover,
+        recovery: &Recovery,
+        access: WriteAccess<'_>,
+    ) -> Result<(), JournalError> {
+        let name = record.name_any();
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            match record_swap(&record, recovery, access, self.lease_s)? {
+                Swap::Done => break,
+                Swap::Write(status) => record.status = Some(status),
+            }
+            let params = params();
+            let put = self.records.replace_status(&name, &params, &record);
+            match within(self.budget, "write the MysqlFailover status", put).await {
+                Ok(written) => {
+                    *self.newest.lock().await = Some(written);
+                    return Ok(());
+                }
+                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(record_error(&name, &error)),
+                Err(error) => {
+                    record = self.record(&name).await.map_err(|read| match read {
+                        JournalError::Unavailable(_) => unavailable(&error),
+                        read => read,
+                    })?;
+                    if matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done) {
+                        break;
+                    }
+                    if !error.is_conflict() || matches!(access, WriteAccess::TakeOverVersion(_)) {
+                        return Err(unavailable(&error));
+                    }
+                }
+            }
+        }
+        let done = matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done);
+        *self.newest.lock().await = Some(record);
+        if done { Ok(()) } else { Err(contended("MysqlFailover", &name)) }
+    }
+
+    /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
+    /// write is needed. `what` describes the write in error messages.
+    async fn update_status(
+        &self,
+        what: &'static str,
+        change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
+    ) -> Result<(), JournalError> {
+        let mut cluster = self.cluster().await?;
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            let mut status = cluster.status.clone().unwrap_or_default();
+            if !change(&cluster, &mut status)? {
+                return Ok(());
+            }
+            cluster.status = Some(status);
+            let params = params();
+            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
+            match within(self.budget, what, put).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
+                // The write may have taken effect despite the error, so read the status again.
+                Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
+            }
+        }
+        Err(contended("MysqlCluster", &self.key.name))
+    }
+
+    /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
+    /// only checks that it is unchanged.
+    async fn raise_epoch(
+        &self,
+        mut cluster: StoredCluster,
+        name: &str,
+        recovery: &Recovery,
+    ) -> Result<(), JournalError> {
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            match epoch_swap(&cluster, name, recovery)? {
+                Swap::Done => return Ok(()),
+                Swap::Write(status) => cluster.status = Some(status),
+            }
+            let params = params();
+            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
+            match within(self.budget, "raise status.epoch of the MysqlCluster", put).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
+                Err(error) => {
+                    cluster = self.cluster().await.map_err(|_| unavailable(&error))?;
+                    let done = matches!(epoch_swap(&cluster, name, recovery)?, Swap::Done);
+                    match (done, error.is_conflict()) {
+                        (true, _) => return Ok(()),
+                        (false, true) => {}
+                        (false, false) => return Err(unavailable(&error)),
+                    }
+                }
+            }
+        }
+        Err(contended("MysqlCluster", &self.key.name))
+    }
+}
+
+/// Ends a recovery that has lost its epoch to another one. It becomes `Refused` if it was still pending, and `Failed`
+/// otherwise.
+fn superseded(mut recovery: Recovery, reason: &str) -> Recovery {
+    recovery.phase = if recovery.phase == Phase::Pending { Phase::Refused } else { Phase::Failed };
+    recovery.message = format!("superseded by another recovery: {reason}");
+    recovery
+}
+
+/// The grounds on which this process may write a record.
+#[derive(Debug, Clone, Copy)]
+enum WriteAccess<'a> {
+    /// Begin the recovery. The record must not be past `Pending`, and must have no other executor.
+    Begin,
+    /// This process is the record's executor.
+    Own,
+    /// Take over from the given executor, which is no longer the leader, or from no executor.
+    TakeOver(Option<&'a str>),
+    /// Take over like `TakeOver`, but only the exact version that was read. A Job that renews its executor lease in the
+    /// meantime keeps the record.
+    TakeOverVersion(Option<&'a str>),
+    /// This process is the executor, and hands the record to its Job.
+    Delegate,
+}
+
+/// Computes the status to write to the record whose current version is `found`. Fails with `Lost` if `access` does not
+/// entitle this process to write it.
+fn record_swap(
+    found: &MysqlFailover,
+    recovery: &Recovery,
+    access: WriteAccess<'_>,
+    lease_s: Option<u32>,
+) -> Result<Swap<MysqlFailoverStatus>, JournalError> {
+    let name = found.name_any();
+    let before = found.status.clone().unwrap_or_default();
+    let executor = before.executor.as_deref();
+    let begun = before.phase.is_some_and(|phase| read_phase(phase) != Phase::Pending);
+    if matches!(access, WriteAccess::Begin) && begun {
+        return Err(JournalError::Lost(format!("MysqlFailover {name} has already started or finished")));
+    }
+    if matches!(access, WriteAccess::Delegate) && executor::is_delegated(&before, recovery) {
+        return Ok(Swap::Done);
+    }
+    let ours = match (access, executor) {
+        (_, Some(executor)) if executor == recovery.executor => true,
+        (WriteAccess::Begin, None) => true,
+        (WriteAccess::TakeOver(from) | WriteAccess::TakeOverVersion(from), executor) => executor == from,
+        _ => false,
+    };
+    if !ours {
+        return Err(JournalError::Lost(executed_by(&name, executor)));
+    }
+    let now = Timestamp::now();
+    let mut status = status_of(recovery);
+    status.claim = executor::claim(&before, lease_s, now);
+    status.executor = status.executor.filter(|_| !matches!(access, WriteAccess::Delegate));
+    status.acknowledged |= before.acknowledged;
+    if !before.hooks.is_empty() {
+        // Keep the stored hook results. They are written separately, and the executor's copy lacks them.
+        status.hooks.clone_from(&before.hooks);
+    }
+    status.started_at = before.started_at.clone().or(status.started_at).or(Some(MicroTime(now)));
+    status.observed_generation = found.metadata.generation;
+    status.conditions = conditions::render(
+        &before.conditions,
+        &phase_conditions(recovery.phase, &recovery.message),
+        found.metadata.generation,
+        now,
+    );
+    Ok(if found.status.as_ref() == Some(&status) { Swap::Done } else { Swap::Write(status) })
+}
+
+/// Returns the conditions of a record in `phase`.
+fn phase_conditions(phase: Phase, message: &str) -> [DesiredCondition; 3] {
+    conditions::once(&phase, phase.finished().then_some(phase == Phase::Succeeded), message)
+}
+
+/// Computes the cluster status that assigns the recovery's epoch to the record `name`. Fails with `Lost` if another
+/// record has that epoch or a later one.
+fn epoch_swap(
+    cluster: &StoredCluster,
+    name: &str,
+    recovery: &Recovery,
+) -> Result<Swap<MysqlClusterStatus>, JournalError> {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    let current = status.epoch.unwrap_or_default();
+    let wanted = i64::try_from(recovery.epoch.0).unwrap_or(i64::MAX);
+    let holder = status.last_failover.as_ref().map(|last| last.record.as_str());
+    match current.cmp(&wanted) {
+        std::cmp::Ordering::Equal if recovery.part == FailedRole::IntermediatePrimary => Ok(Swap::Done),
+        _ if recovery.part == FailedRole::IntermediatePrimary => {
+            Err(JournalError::Lost(format!("the cluster is already at epoch {current}")))
+        }
+        std::cmp::Ordering::Greater => Err(JournalError::Lost(format!("the cluster is already at epoch {current}"))),
+        std::cmp::Ordering::Equal if holder == Some(name) => Ok(Swap::Done),
+        std::cmp::Ordering::Equal => {
+            let holder = holder.map_or_else(|| "another recovery".to_owned(), |name| format!("MysqlFailover {name}"));
+            Err(JournalError::Lost(format!("epoch {current} was already started by {holder}")))
+        }
+        std::cmp::Ordering::Less => {
+            status.epoch = Some(wanted);
+            status.last_failover = Some(FailoverSummary {
+                record: name.to_owned(),
+                time: Time(Timestamp::now()),
+                phase: phase_name(Phase::Pending).to_owned(),
+                from: Some(recovery.old_primary.to_string()),
+                to: None,
+            });
+            Ok(Swap::Write(status))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,245 @@
+//! Decides which process executes a recovery: the leader, under the leader election Lease, or a Job, under an executor
+//! lease on the record (`status.claim`).
+//!
+//! A Job acquires the executor lease of a record that the leader has handed to it, and renews it, both by
+//! compare-and-swap. The Job's right to act counts from the start of its last renewal. It expires sooner than the
+//! leader's wait, which counts from the last change that the leader saw. The leader then takes over only the exact
+//! version that did not change. So two executors never act at the same time.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::ResourceExt;
+
+use super::{
+    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, executed_by, params, record_error, superseded,
+    translate::{read_phase, recovery_of},
+    unavailable,
+};
+use crate::{
+    api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
+    core::{
+        election::LEASE_MS_MAX,
+        failover::recovery::{JobReservation, Recovery},
+    },
+    engine::ports::JournalError,
+    k8s::deadline::within,
+};
+
+/// Time that the leader waits for a Job to pick up a whole failover, in milliseconds. A pod takes a second or two to
+/// start.
+const START_MS: u64 = 10_000;
+/// Time that the leader waits for a Job to pick up a failover whose new primary is already writable, in milliseconds.
+/// It is shorter, because the Job has had time to start.
+const COMPLETE_MS: u64 = 5_000;
+
+/// State of a record from the point of view of its Job.
+#[derive(Debug, Clone, PartialEq)]
+pub enum DelegationState {
+    /// The leader has handed the record to the Job, which may acquire the executor lease.
+    Left,
+    /// The leader is still executing the recovery, and may hand it to the Job later.
+    Waiting,
+    /// The Job has nothing to do, for the given reason.
+    Over(String),
+}
+
+/// Returns the state of a record for the Job process with the identity `identity`.
+#[must_use]
+pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
+    let Some(status) = &record.status else { return DelegationState::Waiting };
+    let phase = status.phase.map(read_phase).unwrap_or_default();
+    let name = record.name_any();
+    let executed = executed_by(&name, status.executor.as_deref());
+    if phase.finished() {
+        return DelegationState::Over(format!("MysqlFailover {name} has already finished in phase {phase:?}"));
+    }
+    let Some(job) = &status.job else {
+        return DelegationState::Over(format!("MysqlFailover {name} is not delegated to a Job"));
+    };
+    match (&job.message, &status.executor) {
+        (Some(message), _) => DelegationState::Over(format!("{executed}: {message}")),
+        (None, None) => DelegationState::Left,
+        // This process already acquired the executor lease, but the response was lost or a later step failed. It may
+        // acquire the lease again.
+        (None, Some(executor)) if status.claim.is_some() && executor == identity => DelegationState::Left,
+        (None, Some(_)) if status.claim.is_some() => DelegationState::Over(executed),
+        (None, Some(_)) => DelegationState::Waiting,
+    }
+}
+
+/// Returns how long the leader must wait before it takes over an unfinished record that is handed to a Job or leased by
+/// one. Returns `None` if the leader need not wait.
+pub(super) fn hold(record: &MysqlFailover) -> Option<JobReservation> {
+    let status = record.status.as_ref()?;
+    let job = status.job.as_ref().filter(|job| job.message.is_none())?;
+    let (patience_ms, what) = match (&status.claim, &status.executor) {
+        (Some(claim), _) => {
+            (u64::from(claim.duration_seconds).saturating_mul(1000), "did not renew its executor lease")
+        }
+        (None, None) if status.phase.is_some_and(|phase| read_phase(phase).promoted()) => {
+            (COMPLETE_MS, "did not start the recovery")
+        }
+        (None, None) => (START_MS, "did not start the recovery"),
+        (None, Some(_)) => return None,
+    };
+    let patience_ms = patience_ms.min(LEASE_MS_MAX);
+    let version = record.resource_version().unwrap_or_default();
+    Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
+}
+
+/// Checks whether the record has already been handed to its Job, so that the write that hands it over can be skipped.
+pub(super) fn is_delegated(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool {
+    let ours = before.executor.as_ref() == Some(&recovery.executor);
+    let usable = before.job.as_ref().is_some_and(|job| job.message.is_none());
+    usable && !ours && (before.executor.is_none() || before.claim.is_some())
+}
+
+/// Returns `status.claim` for an ordinary write of the record, or `None` if the writer is not a Job. The renewal time
+/// is kept, because any change to the record already shows that the Job is alive.
+pub(super) fn claim(before: &MysqlFailoverStatus, lease_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
+    let renewed = before.claim.as_ref().map(|claim| claim.renew_time.clone());
+    let renew_time = renewed.unwrap_or(MicroTime(now));
+    lease_s.map(|duration_seconds| ClaimStatus { duration_seconds, renew_time })
+}
+
+impl Records {
+    /// Configures the store for a Job, whose executor lease lasts `lease_s` seconds from each renewal.
+    #[must_use]
+    pub fn of_job(mut self, lease_s: u32) -> Self {
+        self.lease_s = Some(lease_s);
+        self
+    }
+
+    /// Makes `executor` the executor of the unfinished record `name`, and returns the stored recovery.
+    ///
+    /// Raises the epoch if an interrupted [`Self::begin`] did not. If another recovery has the epoch, ends this one as
+    /// refused or failed.
+    ///
+    /// A Job can take only a record that was handed to it. The leader can take a record from a Job only if the record
+    /// still has the version in `expired`.
+    ///
+    /// # Errors
+    /// As [`Self::begin`].
+    pub async fn claim(
+        &self,
+        name: &str,
+        executor: &str,
+        expired: Option<&JobReservation>,
+    ) -> Result<Recovery, JournalError> {
+        let mut record = self.record(name).await?;
+        if record.spec.cluster_name != self.key.name {
+            return Err(JournalError::Lost(format!("MysqlFailover {name} belongs to another cluster")));
+        }
+        if record.status.as_ref().is_none_or(|status| status.phase.is_none()) {
+            return Err(JournalError::Lost(format!("MysqlFailover {name} was recreated and has not started")));
+        }
+        let ours = record.status.as_ref().and_then(|status| status.executor.as_deref()) == Some(executor);
+        if ours && self.lease_s.is_some() {
+            // The Job counts the validity of its executor lease from now, so a waiting leader must see the record
+            // change.
+            self.renew(name, executor).await?;
+            record = self.record(name).await?;
+        }
+        let read = |record: &MysqlFailover| {
+            recovery_of(record).map_err(|error| JournalError::Unavailable(format!("MysqlFailover {name}: {error}")))
+        };
+        let mut recovery = read(&record)?;
+        if recovery.phase.finished() {
+            return Ok(recovery);
+        }
+        self.check_takeover(&record, &mut recovery, executor, expired)?;
+        let from = std::mem::replace(&mut recovery.executor, executor.to_owned());
+        let from = Some(from.as_str()).filter(|from| !from.is_empty());
+        let access = if expired.is_some() { WriteAccess::TakeOverVersion(from) } else { WriteAccess::TakeOver(from) };
+        Box::pin(self.write(record, &recovery, access)).await?;
+        let cluster = self.cluster().await?;
+        match Box::pin(self.raise_epoch(cluster, name, &recovery)).await {
+            Err(JournalError::Lost(reason)) => recovery = superseded(recovery, &reason),
+            won => return won.map(|()| recovery),
+        }
+        Box::pin(self.save(&recovery)).await?;
+        Ok(recovery)
+    }
+
+    /// Checks whether `executor` may take over the record as it was just read. If the leader takes it from a Job,
+    /// stores the reason in `recovery`.
+    fn check_takeover(
+        &self,
+        record: &MysqlFailover,
+        recovery: &mut Recovery,
+        executor: &str,
+        expired: Option<&JobReservation>,
+    ) -> Result<(), JournalError> {
+        let hold = hold(record);
+        let held_elsewhere = |name: String| {
+            Err(JournalError::Unavailable(format!("MysqlFailover {name} is reserved for another executor")))
+        };
+        if self.lease_s.is_some() {
+            let open = recovery.executor.is_empty() || recovery.executor == executor;
+            return if open && hold.is_some() { Ok(()) } else { held_elsewhere(record.name_any()) };
+        }
+        match (hold, expired, &mut recovery.job) {
+            (None, ..) => Ok(()),
+            (Some(hold), Some(expired), Some(job)) if hold.version == expired.version => {
+                job.problem.clone_from(&expired.reason);
+                Ok(())
+            }
+            _ => held_elsewhere(record.name_any()),
+        }
+    }
+
+    /// Hands the record to its Job by writing it without an executor. This process must be the current executor.
+    ///
+    /// # Errors
+    /// As [`Self::begin`].
+    pub async fn delegate_to_job(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let record = self.cached_or_read(&recovery.record).await?;
+        Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await
+    }
+
+    /// Renews the executor lease that `executor` holds on the record `name`.
+    ///
+    /// # Errors
+    /// [`JournalError::Lost`] if the record has another executor or was deleted. [`JournalError::Unavailable`] if it is
+    /// unknown whether the lease was renewed.
+    pub async fn renew(&self, name: &str, executor: &str) -> Result<(), JournalError> {
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            let mut record = self.record(name).await?;
+            let status = record.status.get_or_insert_default();
+            if status.executor.as_deref() != Some(executor) {
+                return Err(JournalError::Lost(executed_by(name, status.executor.as_deref())));
+            }
+            let now = MicroTime(Timestamp::now());
+            let duration_seconds = self.lease_s.unwrap_or_default();
+            status.claim = Some(ClaimStatus { duration_seconds, renew_time: now });
+            let params = params();
+            let put = self.records.replace_status(name, &params, &record);
+            match within(self.budget, "renew the executor lease", put).await {
+                Ok(written) => {
+                    *self.newest.lock().await = Some(written);
+                    return Ok(());
+                }
+                Err(error) if error.is_conflict() => {}
+                Err(error) => return Err(record_error(name, &error)),
+            }
+        }
+        Err(contended("MysqlFailover", name))
+    }
+
+    /// Reads the record `name` and returns its state for the Job process with the identity `identity`.
+    ///
+    /// # Errors
+    /// [`JournalError::Unavailable`].
+    pub async fn read_delegation_state(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
+        let get = self.records.get_opt(name);
+        let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
+        Ok(record.map_or_else(
+            || DelegationState::Over(format!("MysqlFailover {name} was deleted")),
+            |record| delegation_state(&record, identity),
+        ))
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{DelegationState as Found, delegation_state as found};

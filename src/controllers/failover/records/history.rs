@@ -1,0 +1,272 @@
+//! Derives a cluster's recovery history from its `MysqlFailover` records: unfinished recoveries, the inputs of the
+//! failover cooldown, users' pending requests, and the records that can be deleted.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{Api, ResourceExt, api::PostParams};
+
+use super::{
+    executor::hold,
+    translate::{read_phase, recovery_of},
+};
+use crate::{
+    api::{
+        LABEL_CLUSTER, MysqlFailover,
+        mysql_cluster::FailoverSummary,
+        mysql_failover::{FORCED, LostRole},
+    },
+    core::{
+        failover::{
+            cooldown::Past,
+            recovery::{JobReservation, Phase, Recovery, RecoveryKind},
+            request::Request,
+        },
+        maintain::relocation::cooldown::Earlier,
+        model::id::{Epoch, ServerAddr},
+    },
+    k8s::deadline::{CallError, call},
+    telemetry::metrics::phase_name,
+};
+
+/// Recovery history of one cluster, derived from its records.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct History {
+    /// All started recoveries of the primary, newest first.
+    pub past: Vec<Past>,
+    /// Name of the newest recovery of the primary that has started and not finished.
+    pub unfinished: Option<String>,
+    /// The `unfinished` recovery is a switchover.
+    pub switching: bool,
+    /// Set if the `unfinished` recovery is handed to a Job or leased by one, so that the leader must wait before it
+    /// takes over.
+    pub hold: Option<JobReservation>,
+    /// The newest recovery that promoted another server to primary.
+    pub last: Option<Recovery>,
+    /// Forced failovers that users have requested and that have not started, oldest first.
+    pub requests: Vec<Request>,
+    /// All started recoveries of intermediate primaries.
+    pub relocations: Vec<Earlier>,
+    /// Name of a recovery of an intermediate primary that has started and not finished.
+    pub relocating: Option<String>,
+    /// Name and parse error of each record that cannot be read.
+    pub unreadable: Vec<(String, String)>,
+}
+
+/// Checks whether Baton created the record, rather than a user.
+fn made_by_baton(record: &MysqlFailover) -> bool {
+    record.labels().contains_key(LABEL_CLUSTER)
+}
+
+fn phase(record: &MysqlFailover) -> Option<Phase> {
+    record.status.as_ref()?.phase.map(read_phase)
+}
+
+fn kind(record: &MysqlFailover) -> RecoveryKind {
+    RecoveryKind::of(&record.spec.cause.analysis)
+}
+
+fn epoch(record: &MysqlFailover) -> Epoch {
+    let epoch = record.status.as_ref().and_then(|status| status.epoch);
+    Epoch(epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default())
+}
+
+/// Builds the history of `cluster` at `now`. Records of other clusters are ignored.
+#[must_use]
+pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> History {
+    let mut own: Vec<_> = records.iter().filter(|record| record.spec.cluster_name == cluster).collect();
+    own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.name_any())));
+    let mut waiting: Vec<_> = own.iter().copied().filter(|record| phase(record).is_none()).collect();
+    waiting.sort_by_key(|record| (record.creation_timestamp().map(|time| time.0), record.name_any()));
+    let requests = waiting.into_iter().filter_map(request).collect();
+    let mut history = History { requests, ..History::default() };
+    for record in own {
+        let Some(phase) = phase(record) else { continue };
+        if record.spec.role == LostRole::IntermediatePrimary {
+            history.relocations.extend(earlier(record, phase, now));
+            if !phase.finished() && history.relocating.is_none() {
+                history.relocating = Some(record.name_any());
+            }
+            continue;
+        }
+        history.past.push(past(record, phase, now));
+        if !phase.finished() && history.unfinished.is_none() {
+            history.unfinished = Some(record.name_any());
+            history.switching = kind(record) == RecoveryKind::Switchover;
+            history.hold = hold(record);
+        }
+        match recovery_of(record) {
+            Ok(recovery) if phase.promoted() && !recovery.cause.reopens() && history.last.is_none() => {
+                history.last = Some(recovery);
+            }
+            Ok(_) => {}
+            // A request that was refused immediately never had a complete status, so it does not count as unreadable.
+            Err(_) if phase == Phase::Refused => {}
+            Err(error) => history.unreadable.push((record.name_any(), error.to_string())),
+        }
+    }
+    history
+}
+
+/// Summarizes the newest recovery of the primary of `cluster`, for the cluster's status. With `switched`, only
+/// switchovers are considered.
+#[must_use]
+pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Option<FailoverSummary> {
+    let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && phase(record).is_some();
+    let own = records.iter().filter(|record| record.spec.cluster_name == cluster).filter(of_primary);
+    let own = own.filter(|record| !switched || kind(record) == RecoveryKind::Switchover);
+    let newest = own.max_by_key(|record| epoch(record))?;
+    let status = newest.status.as_ref()?;
+    Some(FailoverSummary {
+        record: newest.name_any(),
+        // Truncate to seconds, as the stored time is. Otherwise the summary would never equal the stored one, and the
+        // status would be rewritten constantly.
+        time: Time(Timestamp::from_second(newest.began()?.as_second()).ok()?),
+        phase: phase_name(phase(newest)?).to_owned(),
+        from: status.old_primary.clone(),
+        to: status.new_primary.clone(),
+    })
+}
+
+/// Returns the records that are finished in `now` but were not in `before`, each with its final phase.
+pub fn ended<'a>(before: &[MysqlFailover], now: &'a [MysqlFailover]) -> Vec<(Phase, &'a MysqlFailover)> {
+    let final_phase = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
+    let already_finished: BTreeSet<_> =
+        before.iter().filter(|old| final_phase(old).is_some()).map(|old| &old.metadata.uid).collect();
+    let known = |record: &MysqlFailover| already_finished.contains(&record.metadata.uid);
+    now.iter().filter(|record| !known(record)).filter_map(|record| Some((final_phase(record)?, record))).collect()
+}
+
+fn age_ms(record: &MysqlFailover, now: Timestamp) -> u64 {
+    let age_ms = record.began().map_or(0, |began| now.as_millisecond().saturating_sub(began.as_millisecond()));
+    u64::try_from(age_ms).unwrap_or_default()
+}
+
+/// Converts the record of an intermediate primary's recovery. Returns `None` if it names no valid server address.
+fn earlier(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Option<Earlier> {
+    let status = record.status.as_ref()?;
+    let left = status.pending_replicas.iter().chain(&status.lost_replicas);
+    Some(Earlier {
+        record: record.name_any(),
+        lost: record.spec.cause.server.as_deref()?.parse().ok()?,
+        phase,
+        age_ms: age_ms(record, now),
+        acknowledged: record.acknowledged(),
+        left: left.filter_map(|addr| addr.parse().ok()).collect(),
+    })
+}
+
+fn past(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Past {
+    Past {
+        name: record.name_any(),
+        phase,
+        age_ms: age_ms(record, now),
+        acknowledged: record.acknowledged(),
+        made: record.status.as_ref().and_then(|status| status.new_primary.as_deref()?.parse().ok()),
+        old: record.status.as_ref().and_then(|status| status.old_primary.as_deref()?.parse().ok()),
+        reopened: made_by_baton(record) && phase != Phase::Refused && kind(record) == RecoveryKind::Reopen,
+    }
+}
+
+/// Converts a record that has not started into a user's failover request. Returns `None` if Baton created the record
+/// and has yet to write its status.
+fn request(record: &MysqlFailover) -> Option<Request> {
+    if made_by_baton(record) {
+        return None;
+    }
+    let cause = &record.spec.cause;
+    let forced = kind(record) == RecoveryKind::Forced && record.spec.role == LostRole::Primary;
+    let mut problem = (!forced).then(|| {
+        format!(
+            "only Baton can start a recovery for {}; to force a failover, set spec.cause.analysis to {FORCED} and \
+             spec.role to Primary",
+            cause.analysis
+        )
+    });
+    let mut read = |field: &str, text: &Option<String>| {
+        let addr = text.as_deref().map(str::parse::<ServerAddr>).transpose();
+        addr.map_err(|error| problem = Some(format!("{field}: {error}"))).ok().flatten()
+    };
+    let (server, candidate) =
+        (read("spec.cause.server", &cause.server), read("spec.candidate", &record.spec.candidate));
+    let gone = record.spec.gone_servers.iter().cloned().map(Some);
+    let gone = gone.filter_map(|text| read("spec.goneServers", &text)).collect();
+    Some(Request {
+        requested_by: String::new(),
+        record: record.name_any(),
+        uid: record.uid().unwrap_or_default(),
+        server,
+        candidate,
+        reason: cause.reason.clone().unwrap_or_default(),
+        skip_hooks: record.spec.skip_hooks,
+        gone,
+        // The name of this check is never displayed: only switchovers list their checks in the status.
+        problem: problem.map(|reason| ("RequestValid", reason)),
+        switchover: None,
+    })
+}
+
+/// Checks whether a recovery has started and no user has acknowledged it.
+#[must_use]
+pub fn is_unacknowledged(record: &MysqlFailover) -> bool {
+    phase(record).is_some() && !record.acknowledged()
+}
+
+/// Sets `status.acknowledged` if a user has acknowledged the recovery by annotation. Returns whether it wrote.
+///
+/// # Errors
+/// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version of the record.
+pub async fn acknowledge(api: &Api<MysqlFailover>, record: &MysqlFailover) -> Result<bool, CallError> {
+    let Some(mut status) = record.status.clone().filter(|status| !status.acknowledged) else { return Ok(false) };
+    if record.acknowledger().is_none() {
+        return Ok(false);
+    }
+    status.acknowledged = true;
+    let record = MysqlFailover { status: Some(status), ..record.clone() };
+    let (name, params) = (record.name_any(), PostParams::default());
+    match call("acknowledge the MysqlFailover", api.replace_status(&name, &params, &record)).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.is_conflict() || error.is_not_found() => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Selects the finished records of `cluster` to delete. Keeps the newest `keep` recoveries of the primary, and as many
+/// of intermediate primaries.
+///
+/// Also keeps each record that still blocks automatic failovers: a promotion that is younger than the cooldown
+/// `block_ms` and has not been acknowledged.
+#[must_use]
+pub fn surplus<'a>(
+    records: &'a [MysqlFailover],
+    cluster: &str,
+    keep: u32,
+    block_ms: u64,
+    now: Timestamp,
+) -> Vec<&'a MysqlFailover> {
+    let finished = |record: &&MysqlFailover| phase(record).is_some_and(Phase::finished);
+    let mut own: Vec<_> =
+        records.iter().filter(|record| record.spec.cluster_name == cluster).filter(finished).collect();
+    own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.began())));
+    // Always keep the newest record that replaced a primary, because it identifies the old primary.
+    let replaced =
+        |record: &&MysqlFailover| phase(record).is_some_and(Phase::promoted) && kind(record) != RecoveryKind::Reopen;
+    let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
+    let newest = own.iter().copied().filter(of_primary).find(replaced);
+    own.retain(|record| newest.is_none_or(|newest| !std::ptr::eq(newest, *record)));
+    let (primary, others): (Vec<_>, Vec<_>) = own.into_iter().partition(|record| record.spec.role == LostRole::Primary);
+    let beyond = |records: Vec<&'a MysqlFailover>, keep: u32| {
+        records.into_iter().skip(usize::try_from(keep).unwrap_or(usize::MAX))
+    };
+    let keep_primary = keep.saturating_sub(u32::from(newest.is_some()));
+    let blocks = |record: &&MysqlFailover| {
+        let promoted = phase(record).is_some_and(Phase::promoted);
+        promoted && !record.acknowledged() && age_ms(record, now) < block_ms
+    };
+    beyond(primary, keep_primary).chain(beyond(others, keep)).filter(|record| !blocks(record)).collect()
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::is_unacknowledged as unnoted;

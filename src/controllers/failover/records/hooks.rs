@@ -1,0 +1,120 @@
+//! Stores hook runs in `status.hooks` of a record. The planned runs are part of the record's first write. Their results
+//! are written only after the recovery has finished, so that they cannot cause conflicts for the recovery's own writes.
+
+use super::{CAS_ATTEMPTS_MAX, Records, contended, params, record_error, translate::recovery_of, unavailable};
+use crate::{
+    api::{
+        MysqlFailover,
+        mysql_failover::status::{HookOutcome, HookStatus},
+    },
+    controllers::hooks::job::{event_of, read_event},
+    core::failover::{hook::Run, recovery::Recovery},
+    engine::ports::JournalError,
+    k8s::{conditions::cut, deadline::within, jobs::Outcome},
+};
+
+/// Longest message, in bytes.
+const MESSAGE_LEN_MAX: usize = 1024;
+
+/// Progress or result of one hook run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HookRunState {
+    /// Hook name and event.
+    pub run: Run,
+    /// Name of the hook's Job, or `None` if none was created.
+    pub job: Option<String>,
+    /// Progress of the run.
+    pub outcome: Outcome,
+    /// Final output of the hook, if it succeeded.
+    pub said: Option<String>,
+}
+
+impl HookRunState {
+    /// Creates a pending run that has no Job yet.
+    #[must_use]
+    pub fn fresh(run: Run) -> Self {
+        Self { run, job: None, outcome: Outcome::Pending, said: None }
+    }
+}
+
+fn ran_of(status: &HookStatus) -> HookRunState {
+    let outcome = match status.outcome {
+        HookOutcome::Pending => Outcome::Pending,
+        HookOutcome::Running => Outcome::Running,
+        HookOutcome::Succeeded => Outcome::Succeeded,
+        HookOutcome::Failed => Outcome::Failed(status.message.clone().unwrap_or_default()),
+    };
+    let said = status.message.clone().filter(|_| outcome == Outcome::Succeeded);
+    HookRunState {
+        run: Run { hook: status.name.clone(), on: read_event(status.on) },
+        job: status.job.clone(),
+        outcome,
+        said,
+    }
+}
+
+/// Converts a hook run to its status entry.
+#[must_use]
+pub fn status_of(ran: &HookRunState) -> HookStatus {
+    let (outcome, message) = match &ran.outcome {
+        Outcome::Pending => (HookOutcome::Pending, None),
+        Outcome::Running => (HookOutcome::Running, None),
+        Outcome::Succeeded => (HookOutcome::Succeeded, ran.said.as_ref()),
+        Outcome::Failed(reason) => (HookOutcome::Failed, Some(reason)),
+    };
+    let message = message.map(|message| cut(message, MESSAGE_LEN_MAX).to_owned());
+    HookStatus { name: ran.run.hook.clone(), on: event_of(ran.run.on), job: ran.job.clone(), outcome, message }
+}
+
+/// Returns the recoveries of `cluster` that have a hook run without a persisted result, each with all of its runs.
+#[must_use]
+pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
+    let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
+    let of = |record: &&MysqlFailover| {
+        record.spec.cluster_name == cluster && record.status.iter().any(|status| status.hooks.iter().any(open))
+    };
+    let with_runs = |record: &MysqlFailover| {
+        let runs = record.status.iter().flat_map(|status| &status.hooks).map(ran_of).collect();
+        Some((recovery_of(record).ok()?, runs))
+    };
+    records.iter().filter(of).filter_map(with_runs).collect()
+}
+
+impl Records {
+    /// Replaces `status.hooks` in the record of the finished `recovery` with `runs`. Entries that are not in `runs` are
+    /// removed.
+    ///
+    /// # Errors
+    /// [`JournalError::Lost`] if the record was deleted, or replaced by another with the same name.
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
+    pub async fn save_hook_runs(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
+        let name = &recovery.record;
+        let wanted: Vec<_> = runs.iter().map(status_of).collect();
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            let mut record = self.record(name).await?;
+            let status = record.status.get_or_insert_default();
+            if status.epoch != i64::try_from(recovery.epoch.0).ok() {
+                return Err(JournalError::Lost(format!(
+                    "MysqlFailover {name} was replaced by another with the same name"
+                )));
+            }
+            if status.hooks == wanted {
+                return Ok(());
+            }
+            status.hooks.clone_from(&wanted);
+            let params = params();
+            let put = self.records.replace_status(name, &params, &record);
+            match within(self.budget, "write the hook results to the MysqlFailover", put).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_conflict() => {}
+                Err(error) if error.is_refusal() => return Err(record_error(name, &error)),
+                Err(error) => return Err(unavailable(&error)),
+            }
+        }
+        Err(contended("MysqlFailover", name))
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::HookRunState as Ran;

@@ -1,0 +1,77 @@
+//! Handles a `MysqlFailover` that a user created. The object either becomes the record of the forced failover, or its
+//! status says why it was refused.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+use super::{
+    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, epoch_swap, params, phase_conditions, superseded, unavailable,
+};
+use crate::{
+    api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
+    core::failover::recovery::{Phase, Recovery},
+    engine::ports::JournalError,
+    k8s::{conditions, deadline::within},
+};
+
+/// Longest reason of a refusal, in bytes.
+const REASON_LEN_MAX: usize = 1024;
+
+impl Records {
+    /// Begins a forced failover, using the user's object as its record.
+    ///
+    /// The record's status is written before the epoch is raised. If this process dies in between, the next leader
+    /// finds the record and can still raise the epoch or refuse the request.
+    pub(super) async fn begin_request(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let (cluster, record) = tokio::join!(self.cluster(), self.record(&recovery.record));
+        let cluster = cluster?;
+        epoch_swap(&cluster, &recovery.record, recovery)?;
+        let (protected, record) = Box::pin(self.protect_during(&cluster, self.protect_request(record?))).await;
+        let cluster = protected.unwrap_or(cluster);
+        Box::pin(self.write(record, recovery, WriteAccess::Begin)).await?;
+        let won = Box::pin(self.raise_epoch(cluster, &recovery.record, recovery)).await;
+        if let Err(JournalError::Lost(reason)) = &won {
+            Box::pin(self.save(&superseded(recovery.clone(), reason))).await?;
+        }
+        won
+    }
+
+    /// Marks a requested failover as `Refused`. Does nothing if it has already started or was deleted.
+    ///
+    /// # Errors
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
+    pub async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            let get = self.records.get_opt(name);
+            let found =
+                within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
+            let Some(mut record) = found.filter(|found| found.status.as_ref().is_none_or(|old| old.phase.is_none()))
+            else {
+                return Ok(());
+            };
+            record.status = Some(refused(&record, reason));
+            let params = params();
+            let put = self.records.replace_status(name, &params, &record);
+            match within(self.budget, "mark the MysqlFailover as refused", put).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_conflict() => {}
+                Err(error) => return Err(unavailable(&error)),
+            }
+        }
+        Err(contended("MysqlFailover", name))
+    }
+}
+
+/// Builds the status of a request that is refused before it starts.
+fn refused(found: &MysqlFailover, reason: &str) -> MysqlFailoverStatus {
+    let now = Timestamp::now();
+    let (generation, before) = (found.metadata.generation, found.status.clone().unwrap_or_default());
+    MysqlFailoverStatus {
+        observed_generation: generation,
+        phase: Some(FailoverPhase::Refused),
+        started_at: Some(MicroTime(now)),
+        message: Some(conditions::cut(reason, REASON_LEN_MAX).to_owned()),
+        conditions: conditions::render(&before.conditions, &phase_conditions(Phase::Refused, reason), generation, now),
+        ..before
+    }
+}

@@ -1,0 +1,426 @@
+//! Converts `MysqlSwitchover` objects to requests for the engine, and writes their status.
+//!
+//! The status first shows the results of the checks. Once the switchover has started, its `MysqlFailover` record is the
+//! source of truth, and the leader copies the progress from there.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
+
+use super::records::{
+    BUDGET,
+    hooks::{HookRunState, status_of},
+    translate::recovery_of,
+};
+use crate::{
+    api::{
+        FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchoverStatus,
+        mysql_cluster::hooks::HookEvent,
+        mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
+    },
+    core::{
+        failover::{
+            recovery::{Outcome, Recovery, StepRecord, Switchover},
+            request::Request,
+            switchover::{Check, Checked, SwitchoverOptions, write_block_ms},
+        },
+        model::{
+            action::Action,
+            id::{ClusterKey, ServerAddr},
+        },
+    },
+    engine::ports::JournalError,
+    k8s::{
+        apply::owned_by,
+        conditions,
+        deadline::{CallError, call, within},
+    },
+};
+
+/// Time for which failing checks are retried if `spec.deadline` is not set, in milliseconds.
+const CHECK_RETRY_MS: u64 = 3000;
+/// Deadline of a switchover that is triggered by the deletion of the primary's pod. Few pods wait longer before they
+/// terminate.
+const DELETION_DEADLINE: Duration = Duration::from_secs(30);
+/// Time after a refusal during which its hooks are still run. The limit keeps a hook that is added later from running
+/// for old refusals.
+const REFUSAL_HOOK_WINDOW: Duration = Duration::from_secs(600);
+/// Number of recent switchovers from which a dry run estimates how long writes will be blocked.
+const RECENT_COUNT: usize = 5;
+/// Maximum number of compare-and-swap attempts.
+const CAS_ATTEMPTS_MAX: u32 = 5;
+/// Longest message, in bytes.
+const MESSAGE_LEN_MAX: usize = 1024;
+
+/// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
+#[must_use]
+pub fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bool {
+    labels.get(LABEL_ON_DELETION).is_some_and(|value| value == "SwitchOver")
+}
+
+/// Returns the switchovers of `cluster` that are due and have not started, oldest first.
+#[must_use]
+pub fn requests(
+    switchovers: &[MysqlSwitchover],
+    records: &[MysqlFailover],
+    cluster: &str,
+    now: Timestamp,
+) -> Vec<Request> {
+    let open = |object: &&MysqlSwitchover| {
+        let phase = object.status.as_ref().and_then(|status| status.phase);
+        let early = object.spec.not_before.as_ref().is_some_and(|time| time.0 > now);
+        let begun = object.uid().is_some_and(|uid| record_of(&uid, records).is_some());
+        phase.is_none_or(|phase| !phase.finished()) && !early && !begun
+    };
+    let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
+    let mut open: Vec<_> = own.filter(open).collect();
+    open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));
+    open.into_iter().map(|object| request(object, now)).collect()
+}
+
+/// Returns the finished switchovers of `cluster`, each with its conditions.
+#[must_use]
+pub fn finished_switchovers<'a>(
+    switchovers: &'a [MysqlSwitchover],
+    cluster: &str,
+) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
+    let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
+    let statuses = own.filter_map(|object| Some((object, object.status.as_ref()?)));
+    let finished = statuses.filter(|(_, status)| status.phase.is_some_and(SwitchoverPhase::finished));
+    finished.map(|(object, status)| (object, status.conditions.as_slice())).collect()
+}
+
+/// A switchover that was refused.
+#[derive(Debug, Clone)]
+pub struct Refused {
+    /// The refused request.
+    pub request: Request,
+    /// The primary at the time, if known.
+    pub from: Option<ServerAddr>,
+    /// The intended new primary, if one was named or chosen.
+    pub to: Option<ServerAddr>,
+    /// Reason for the refusal.
+    pub message: String,
+}
+
+/// Returns the recently refused switchovers of `cluster` whose `PostUnsuccessfulFailover` hooks have not run. Dry runs
+/// are excluded.
+#[must_use]
+pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
+    let refused = |object: &MysqlSwitchover| {
+        let status = object.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
+        let ended = status.conditions.iter().find(|condition| condition.type_ == "Stalled")?.last_transition_time.0;
+        let hooks_ran = status.hooks.iter().any(|hook| hook.on == HookEvent::PostUnsuccessfulFailover);
+        let due = !hooks_ran
+            && !object.spec.dry_run
+            && object.spec.cluster_name == cluster
+            && ended + REFUSAL_HOOK_WINDOW >= now;
+        let read = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
+        due.then(|| Refused {
+            request: request(object, now),
+            from: read(&status.from),
+            to: read(&status.to).or_else(|| read(&object.spec.to)),
+            message: status.message.clone().unwrap_or_default(),
+        })
+    };
+    switchovers.iter().filter_map(refused).collect()
+}
+
+fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
+    let spec = &object.spec;
+    let to = spec.to.as_deref().map(str::parse).transpose();
+    let left_ms = |until: Timestamp| u64::try_from(until.as_millisecond().saturating_sub(now.as_millisecond())).ok();
+    let left_ms = spec.deadline.as_ref().map(|deadline| left_ms(deadline.0));
+    let late = matches!(left_ms, Some(None))
+        .then(|| ("InTime", "spec.deadline passed before the switchover could start".to_owned()));
+    Request {
+        record: object.name_any(),
+        uid: object.uid().unwrap_or_default(),
+        // An earlier leader may already have recorded which primary this switchover is to replace.
+        server: object.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
+        skip_hooks: false,
+        gone: Vec::new(),
+        problem: to.as_ref().err().map(|error| ("TargetValid", format!("spec.to: {error}"))).or(late),
+        candidate: to.ok().flatten(),
+        reason: spec.reason.clone().unwrap_or_default(),
+        requested_by: spec.requested_by.clone().unwrap_or_default(),
+        switchover: Some(SwitchoverOptions {
+            dry_run: spec.dry_run,
+            max_block_ms: spec.max_write_block.as_ms(),
+            patience_ms: left_ms.flatten().unwrap_or(CHECK_RETRY_MS),
+        }),
+    }
+}
+
+/// Finds the `MysqlFailover` record of the switchover with this UID.
+fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFailover> {
+    let of = |record: &&MysqlFailover| {
+        let switchover = record.status.as_ref().and_then(|status| status.switchover.as_ref());
+        switchover.is_some_and(|switchover| switchover.uid == uid)
+    };
+    records.iter().find(of)
+}
+
+/// Derives the phase of a switchover from its record.
+fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
+    let of_old =
+        |step: &&StepRecord| step.server == recovery.old_primary && (blocks_writes(step) || shows_writable(step));
+    let last = recovery.steps.iter().rfind(of_old);
+    match recovery.phase {
+        phase if phase.promoted() => SwitchoverPhase::Succeeded,
+        phase if !phase.finished() => SwitchoverPhase::Running,
+        // No other server was promoted, and the old primary was either never made read-only or was made writable again.
+        _ if last.is_none_or(shows_writable) => SwitchoverPhase::RolledBack,
+        _ => SwitchoverPhase::Failed,
+    }
+}
+
+/// Checks whether a step may have stopped the server from accepting writes. A failed `BlockWrites` does not count,
+/// because a server that declines it stays writable.
+fn blocks_writes(step: &StepRecord) -> bool {
+    let blocked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
+    blocked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
+}
+
+/// Checks whether a step shows that the server accepts writes. A successful probe counts: an executor that takes over
+/// probes the old primary, and abandons the switchover immediately only if it is writable.
+fn shows_writable(step: &StepRecord) -> bool {
+    let open = [Action::Unfence.name(), Action::Look.name()];
+    open.contains(&step.step.as_str()) && step.outcome == Outcome::Done
+}
+
+/// Returns the new status of a switchover, derived from its record, or `Pending` while `spec.notBefore` is in the
+/// future. Returns `None` if there is nothing to update.
+fn status_from_record(
+    object: &MysqlSwitchover,
+    records: &[MysqlFailover],
+    now: Timestamp,
+) -> Option<MysqlSwitchoverStatus> {
+    let before = object.status.clone().unwrap_or_default();
+    let Some(record) = record_of(&object.uid()?, records) else {
+        let early = object.spec.not_before.as_ref().filter(|time| time.0 > now && before.phase.is_none())?;
+        return Some(with_phase(
+            object,
+            SwitchoverPhase::Pending,
+            &format!("scheduled to start at {} (spec.notBefore)", early.0),
+        ));
+    };
+    let recovery = recovery_of(record).ok()?;
+    let phase = phase_of(&recovery);
+    let status = MysqlSwitchoverStatus {
+        from: Some(recovery.old_primary.to_string()),
+        to: recovery.new_primary.as_ref().or(recovery.candidate.as_ref()).map(ToString::to_string),
+        record: Some(recovery.record.clone()),
+        write_block_ms: write_block_ms(&recovery).and_then(|ms| i64::try_from(ms).ok()),
+        ..with_phase(object, phase, &recovery.message)
+    };
+    let finished = before.phase.is_some_and(SwitchoverPhase::finished);
+    // A stale version of the record must not turn a finished switchover back into a running one.
+    (before != status && (!finished || phase.finished())).then_some(status)
+}
+
+/// Returns the current status with a new phase and message, and the matching conditions.
+fn with_phase(object: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> MysqlSwitchoverStatus {
+    let before = object.status.clone().unwrap_or_default();
+    let generation = object.metadata.generation;
+    let ended = phase.finished().then_some(phase == SwitchoverPhase::Succeeded);
+    let wanted = conditions::once(&phase, ended, message);
+    MysqlSwitchoverStatus {
+        observed_generation: generation,
+        phase: Some(phase),
+        message: Some(conditions::cut(message, MESSAGE_LEN_MAX).to_owned()).filter(|message| !message.is_empty()),
+        conditions: conditions::render(&before.conditions, &wanted, generation, Timestamp::now()),
+        ..before
+    }
+}
+
+/// Returns the longest time for which writes were blocked in the recent switchovers of a cluster, in milliseconds.
+/// `name` is the name of any switchover of that cluster.
+fn usual_block_ms(mut all: Vec<MysqlSwitchover>, name: &str) -> Option<i64> {
+    let cluster = all.iter().find(|known| known.name_any() == name)?.spec.cluster_name.clone();
+    all.retain(|object| object.spec.cluster_name == cluster);
+    all.sort_by_key(|object| std::cmp::Reverse(object.creation_timestamp().map(|time| time.0)));
+    all.into_iter().filter_map(|object| object.status?.write_block_ms).take(RECENT_COUNT).max()
+}
+
+/// Builds the status from the results of the checks. For a dry run, `usual_ms` is the expected time for which writes
+/// will be blocked.
+fn checked(object: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> MysqlSwitchoverStatus {
+    let phase = match (found.servers(), object.spec.dry_run) {
+        (None, _) if found.waits => SwitchoverPhase::Pending,
+        (None, _) => SwitchoverPhase::Refused,
+        (Some(_), true) => SwitchoverPhase::Succeeded,
+        (Some(_), false) => SwitchoverPhase::Prepared,
+    };
+    let check = |check: &Check| CheckStatus {
+        name: check.name.to_owned(),
+        passed: check.passed,
+        detail: conditions::cut(&check.detail, MESSAGE_LEN_MAX).to_owned(),
+    };
+    MysqlSwitchoverStatus {
+        from: found.from.as_ref().map(ToString::to_string),
+        to: found.to.as_ref().map(ToString::to_string),
+        checks: found.checks.iter().map(check).collect(),
+        expected_write_block_ms: usual_ms,
+        ..with_phase(object, phase, &found.objections())
+    }
+}
+
+/// Writes the status of switchovers.
+#[derive(Debug, Clone)]
+pub struct Switchovers {
+    api: Api<MysqlSwitchover>,
+    /// API for lists that tolerates objects that cannot be parsed.
+    guarded: Api<DeserializeGuard<MysqlSwitchover>>,
+}
+
+impl Switchovers {
+    /// Creates the client for one namespace.
+    #[must_use]
+    pub fn new(client: &Client, namespace: &str) -> Self {
+        let guarded = Api::namespaced(client.clone(), namespace);
+        Self { api: Api::namespaced(client.clone(), namespace), guarded }
+    }
+
+    /// Lists the switchovers of the namespace from the API server. Skips objects that cannot be parsed.
+    ///
+    /// # Errors
+    /// [`JournalError::Unavailable`].
+    pub async fn all(&self) -> Result<Vec<MysqlSwitchover>, JournalError> {
+        let found = within(BUDGET, "list the MysqlSwitchovers", Box::pin(crate::k8s::cache::list(&self.guarded))).await;
+        let found = found.map_err(|error| JournalError::Unavailable(error.to_string()))?;
+        Ok(found.into_iter().filter_map(|guard| guard.0.ok()).collect())
+    }
+
+    /// Creates a `MysqlSwitchover` from `primary` to `to`, because the primary's pod is being deleted. Returns its
+    /// name. The name is derived from the pod's UID, `pod`, so all leaders create the same object.
+    ///
+    /// # Errors
+    /// [`CallError`]. The object may still have been created.
+    pub async fn before_deletion(
+        &self,
+        cluster: &ClusterKey,
+        uid: &str,
+        (primary, pod): (&ServerAddr, &str),
+        to: &ServerAddr,
+    ) -> Result<String, CallError> {
+        let name = format!("{}-deletion-{}", cluster.name, pod.split('-').next().unwrap_or_default());
+        let spec = MysqlSwitchoverSpec {
+            cluster_name: cluster.name.clone(),
+            to: Some(to.to_string()),
+            dry_run: false,
+            max_write_block: MAX_WRITE_BLOCK,
+            not_before: None,
+            deadline: Some(Time(Timestamp::now() + DELETION_DEADLINE)),
+            reason: Some(format!("the pod of the primary {primary} is being deleted")),
+            requested_by: Some(FIELD_MANAGER.to_owned()),
+        };
+        let mut object = MysqlSwitchover::new(&name, spec);
+        // Set `generateName` although the name is explicit, so that the finished object is garbage-collected. No user
+        // has a manifest that would recreate it.
+        object.metadata.generate_name = Some(format!("{}-deletion-", cluster.name));
+        object.metadata.owner_references = Some(vec![owned_by(cluster, uid)]);
+        match call("create the MysqlSwitchover", self.api.create(&PostParams::default(), &object)).await {
+            Err(error) if !error.is_already_exists() => Err(error),
+            _ => Ok(name),
+        }
+    }
+
+    /// Writes the results of the checks to the switchover's status. An object that has finished, or was recreated with
+    /// the same name, is left unchanged.
+    ///
+    /// # Errors
+    /// [`JournalError::Lost`] if the switchover has finished or was deleted. [`JournalError::Unavailable`] if it is
+    /// unknown whether the write took effect.
+    pub async fn checked(&self, request: &Request, found: &Checked) -> Result<(), JournalError> {
+        let dry_run = request.switchover.is_some_and(|options| options.dry_run);
+        let usual_ms = if dry_run { usual_block_ms(self.all().await?, &request.record) } else { None };
+        let finished = |object: &MysqlSwitchover| {
+            object.status.as_ref().and_then(|status| status.phase).is_some_and(SwitchoverPhase::finished)
+        };
+        let status = |object: &MysqlSwitchover| (!finished(object)).then(|| checked(object, found, usual_ms));
+        self.change(&request.record, &request.uid, status).await
+    }
+
+    /// Adds hook results to the status of a switchover that has no `MysqlFailover` record.
+    ///
+    /// # Errors
+    /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
+    /// write took effect.
+    pub async fn save_hook_runs(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
+        self.change(&switchover.name, &switchover.uid, |object| {
+            let mut status = object.status.clone().unwrap_or_default();
+            for run in runs.iter().map(status_of) {
+                match status.hooks.iter_mut().find(|known| (&known.name, known.on) == (&run.name, run.on)) {
+                    Some(known) => *known = run,
+                    None => status.hooks.push(run),
+                }
+            }
+            Some(status)
+        })
+        .await
+    }
+
+    /// Writes the result of `status` to the switchover with this name and UID, by compare-and-swap. Fails with `Lost`
+    /// if the object is gone or `status` returns `None`.
+    async fn change(
+        &self,
+        name: &str,
+        uid: &str,
+        status: impl Fn(&MysqlSwitchover) -> Option<MysqlSwitchoverStatus>,
+    ) -> Result<(), JournalError> {
+        let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            let read = call("read the MysqlSwitchover", self.api.get_opt(name)).await;
+            let object = read.map_err(|error| unavailable(&error))?;
+            let object = object.filter(|object| object.uid().as_deref() == Some(uid));
+            let Some((object, status)) = object.and_then(|object| status(&object).map(|status| (object, status)))
+            else {
+                return Err(JournalError::Lost(format!("MysqlSwitchover {name} has finished or was deleted")));
+            };
+            match self.write(&object, status).await {
+                Err(error) if error.is_conflict() => {}
+                written => return written.map_err(|error| unavailable(&error)),
+            }
+        }
+        Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlSwitchover {name}")))
+    }
+
+    /// Updates the status of each switchover from its `MysqlFailover` record.
+    ///
+    /// # Errors
+    /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.
+    pub async fn follow(&self, all: &[MysqlSwitchover], records: &[MysqlFailover]) -> Result<(), CallError> {
+        for object in all {
+            let Some(status) = status_from_record(object, records, Timestamp::now()) else { continue };
+            match self.write(object, status).await {
+                Err(error) if !error.is_conflict() && !error.is_not_found() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&self, object: &MysqlSwitchover, status: MysqlSwitchoverStatus) -> Result<(), CallError> {
+        if object.status.as_ref() == Some(&status) {
+            return Ok(());
+        }
+        let object = MysqlSwitchover { status: Some(status), ..object.clone() };
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        let name = object.name_any();
+        let put = self.api.replace_status(&name, &params, &object);
+        call("write the MysqlSwitchover status", put).await.map(drop)
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    finished_switchovers as over, refusals_awaiting_hooks as untold,
+    switches_over_on_deletion as wished_before_deletion,
+};

@@ -1,0 +1,178 @@
+//! Runs the `MysqlFleet` controller while this process is the leader. A fleet is reconciled when its spec changes, and
+//! then at its `spec.interval`. Each reconciliation has its own task, so a slow inventory does not delay other fleets.
+//!
+//! The loop is kube-runtime's [`applier`], on which its `Controller` is built. `Controller` itself accepts a custom watch
+//! only with an unstable feature, and its own watch would cache objects of unbounded size.
+
+mod json;
+pub mod members;
+mod paging;
+mod reconcile;
+pub mod resource;
+pub mod response;
+mod source;
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use futures::{
+    StreamExt,
+    future::{join_all, ready},
+    stream::{self, BoxStream},
+};
+use kube::{
+    ResourceExt,
+    runtime::{
+        applier,
+        controller::{Action, Config},
+        reflector::{ObjectRef, Store, reflector, store},
+        watcher::Event,
+    },
+};
+use tokio::task::JoinError;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use self::reconcile::FleetController;
+use super::tasks::spawn;
+use crate::controllers::{
+    fleet::resource::{Fleet, FleetObject, Fleets},
+    shared::Shared,
+};
+
+/// Pause before a fleet is reconciled again after it could not be parsed, or after its reconciliation panicked.
+const ERROR_RETRY: Duration = Duration::from_secs(60);
+
+/// Runs one control loop per watch. All state is dropped when leadership ends, because another leader may change the
+/// clusters.
+pub(crate) async fn run(shared: Shared, namespaces: Vec<String>) {
+    let fleets = Fleets::new(&shared.client, &namespaces);
+    loop {
+        shared.wait_until_leads(true).await;
+        let loops: Vec<_> = fleets.watches().into_iter().map(|events| control(&shared, &fleets, events)).collect();
+        tokio::select! {
+            _ = join_all(loops) => return,
+            () = shared.wait_until_leads(false) => {}
+        }
+    }
+}
+
+async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Event<FleetObject>>) {
+    let (store, writer) = store();
+    let (shared, fleets) = (shared.clone(), fleets.clone());
+    let context = Arc::new(Context { shared, fleets, store: store.clone(), tracked: Mutex::default() });
+    let tracker = Arc::clone(&context);
+    let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
+        // The store does not change until a list is complete.
+        let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
+        stream::iter(if listing { Vec::new() } else { tracker.track_changes() }).map(Ok::<_, Infallible>)
+    });
+    let spawned = |object, context| spawn(reconcile(object, context));
+    let results = applier(spawned, error_policy, context, store, queue.boxed(), Config::default()).boxed();
+    // The only errors are panics, which `error_policy` logs, and requeues of fleets that have been deleted.
+    results.for_each(|_| ready(())).await;
+}
+
+/// Context of the reconciliations of one watch.
+struct Context {
+    shared: Shared,
+    fleets: Fleets,
+    store: Store<FleetObject>,
+    /// The fleets in `store`, by UID.
+    tracked: Mutex<BTreeMap<String, Tracked>>,
+}
+
+/// State of one fleet between its reconciliations.
+struct Tracked {
+    generation: Option<i64>,
+    /// `None` until the first reconciliation, and while the fleet cannot be parsed.
+    controller: Arc<tokio::sync::Mutex<Option<FleetController>>>,
+    /// Cancels a running reconciliation when the fleet is deleted.
+    deleted: DropGuard,
+}
+
+impl Context {
+    fn tracked(&self) -> MutexGuard<'_, BTreeMap<String, Tracked>> {
+        self.tracked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets deleted fleets, and returns those that are new or have a new spec. A status write triggers nothing,
+    /// because it would read the inventory before its interval has passed.
+    fn track_changes(&self) -> Vec<ObjectRef<FleetObject>> {
+        let (mut tracked, mut changed) = (self.tracked(), Vec::new());
+        let mut before = std::mem::take(&mut *tracked);
+        for object in self.store.state() {
+            let (uid, generation) = (object.uid().unwrap_or_default(), kube::Resource::meta(&*object).generation);
+            let known = before.remove(&uid);
+            if known.as_ref().is_none_or(|known| known.generation != generation) {
+                changed.push(ObjectRef::from_obj(&*object));
+            }
+            let (controller, deleted) = known.map_or_else(
+                || (Arc::default(), CancellationToken::new().drop_guard()),
+                |known| (known.controller, known.deleted),
+            );
+            tracked.insert(uid, Tracked { generation, controller, deleted });
+        }
+        changed
+    }
+}
+
+async fn reconcile(object: Arc<FleetObject>, context: Arc<Context>) -> Action {
+    let uid = object.uid().unwrap_or_default();
+    let state = context.tracked().get(&uid).map(|one| (Arc::clone(&one.controller), one.deleted.token().clone()));
+    let Some((controller, deleted)) = state else { return Action::await_change() };
+    let mut controller = controller.lock().await;
+    let Some(fleet) = Fleet::parsed(Arc::unwrap_or_clone(object)) else {
+        *controller = None;
+        return Action::requeue(ERROR_RETRY);
+    };
+    let controller = controller.get_or_insert_with(|| FleetController::new(&context.shared, &context.fleets, &fleet));
+    deleted.run_until_cancelled(Box::pin(controller.reconcile(&fleet))).await;
+    Action::requeue(fleet.interval())
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]
+fn error_policy(object: Arc<FleetObject>, error: &JoinError, _: Arc<Context>) -> Action {
+    let fleet = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
+    tracing::error!(%fleet, %error, "the reconciliation of a MysqlFleet panicked; retrying");
+    Action::requeue(ERROR_RETRY)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::testing::api_server::{ApiServer, Verb};
+
+    /// Each reconciliation lists the clusters once. The fixture is a standby, so it applies none of them.
+    #[tokio::test(start_paused = true)]
+    async fn fleet_is_reconciled_at_its_interval_and_after_a_spec_change_until_it_is_deleted() {
+        let server = ApiServer::new();
+        let put = |name: &str, spec: serde_json::Value| {
+            let metadata = json!({ "name": name, "namespace": "prod" });
+            let fleet = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet", "metadata": metadata, "spec": spec });
+            server.put("mysqlfleets", &fleet);
+        };
+        let spec = |interval: &str| json!({ "source": { "seeds": [] }, "template": {}, "interval": interval });
+        let reconciled_after = async |seconds| {
+            sleep(Duration::from_secs(seconds)).await;
+            server.calls().iter().filter(|call| call.resource == "mysqlclusters" && call.verb == Verb::List).count()
+        };
+        put("unparsable", json!({ "source": 1 }));
+        put("all", spec("20s"));
+        let (shared, fleets) = (Shared::standby(&server.client()).0, Fleets::new(&server.client(), &[]));
+        let _control = spawn(async move { control(&shared, &fleets, fleets.watches().remove(0)).await });
+        assert_eq!(reconciled_after(1).await, 1, "a status write must not trigger a reconciliation");
+        let writes = server.writes().len();
+        assert_eq!((reconciled_after(40).await, server.writes().len()), (3, writes), "an idle fleet must not write");
+        put("all", spec("30s"));
+        assert_eq!(reconciled_after(1).await, 4);
+        server.remove("mysqlfleets", "prod", "all");
+        assert_eq!(reconciled_after(100).await, 4);
+    }
+}

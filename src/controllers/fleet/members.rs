@@ -1,0 +1,232 @@
+//! Creates, updates and deletes the `MysqlCluster` objects of one fleet.
+
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
+};
+
+use kube::{
+    Api, Client, ResourceExt,
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    core::{ApiResource, DynamicObject},
+};
+use serde_json::{Map, Value, json};
+
+use crate::{
+    api::{GROUP, LABEL_FLEET, MysqlCluster, VERSION},
+    core::{
+        fleet::{Listed, Seed},
+        model::id::ClusterKey,
+    },
+    k8s::{
+        cache,
+        deadline::{CallError, LIST, call, within},
+    },
+};
+
+/// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.
+const MANAGER: &str = "baton-fleet";
+/// Spec fields that a template must not set, because the inventory determines them.
+const INVENTORY_FIELDS: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
+
+/// Summary of an existing `MysqlCluster` in the fleet's namespace.
+#[derive(Debug, Clone)]
+pub struct Member {
+    /// The object has this fleet's label. Either the fleet created it, or a user labeled it for adoption.
+    pub ours: bool,
+    /// The `Ready` condition is true.
+    pub ready: bool,
+    /// The `Reconciling` condition is true, as during a failover. The object must not be deleted then, because the
+    /// failover would be left unfinished.
+    pub recovering: bool,
+    generation: Option<i64>,
+    /// UID and `resourceVersion` at the time of the read.
+    read: (Option<String>, Option<String>),
+}
+
+/// API access to the `MysqlCluster` objects of one fleet.
+#[derive(Debug)]
+pub struct Members {
+    api: Api<DynamicObject>,
+    fleet: String,
+    /// For each cluster, the hash of the last applied manifest and the resulting generation. Storing the manifests
+    /// would duplicate the template for every cluster.
+    applied: BTreeMap<String, (u64, Option<i64>)>,
+    hasher: RandomState,
+}
+
+impl Members {
+    /// Creates the client for the fleet `key`.
+    #[must_use]
+    pub fn new(client: &Client, key: &ClusterKey) -> Self {
+        let kind = ApiResource::erase::<MysqlCluster>(&());
+        let api = Api::namespaced_with(client.clone(), &key.namespace, &kind);
+        Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }
+    }
+
+    /// Lists every `MysqlCluster` of the namespace by name, including those outside this fleet.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
+        let member = |object: DynamicObject| (object.name_any(), self.member(&object));
+        Ok(within(LIST, "list the MysqlClusters", cache::list_as(&self.api, member)).await?.into_iter().collect())
+    }
+
+    fn member(&self, object: &DynamicObject) -> Member {
+        let conditions = object.data.pointer("/status/conditions").and_then(Value::as_array);
+        let is_true = |kind: &str| {
+            let mut conditions = conditions.into_iter().flatten();
+            conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
+        };
+        Member {
+            ours: object.labels().get(LABEL_FLEET) == Some(&self.fleet),
+            ready: is_true("Ready"),
+            recovering: is_true("Reconciling"),
+            generation: object.metadata.generation,
+            read: (object.uid(), object.resource_version()),
+        }
+    }
+
+    /// Creates or updates the `MysqlCluster` `name` from its inventory entry and the template. `existing` is the existing
+    /// object, if any. Returns `false` if nothing has changed and no request was sent.
+    ///
+    /// # Errors
+    /// [`CallError`], for example if the result fails the API server's validation.
+    pub async fn apply(
+        &mut self,
+        name: &str,
+        listed: &Listed,
+        template: &Map<String, Value>,
+        existing: Option<&Member>,
+    ) -> Result<bool, CallError> {
+        let mut manifest = json!({
+            "apiVersion": format!("{GROUP}/{VERSION}"),
+            "kind": "MysqlCluster",
+            "metadata": { "name": name, "labels": { LABEL_FLEET: self.fleet } },
+            "spec": spec(listed, template),
+        });
+        let generation = existing.and_then(|existing| existing.generation);
+        let sent = self.hasher.hash_one(&manifest);
+        if existing.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
+            return Ok(false);
+        }
+        // Force only for an object that was listed. If a user has created one since, the apply must not overwrite its
+        // fields.
+        let mut params = PatchParams::apply(MANAGER);
+        params.force = existing.is_some();
+        if let Some(uid) = existing.and_then(|existing| existing.read.0.as_ref()) {
+            manifest["metadata"]["uid"] = json!(uid);
+        }
+        let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(&manifest))).await?;
+        self.applied.insert(name.to_owned(), (sent, applied.metadata.generation));
+        Ok(true)
+    }
+
+    /// Deletes a `MysqlCluster`, unless it has changed since it was read.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn remove(&mut self, name: &str, existing: &Member) -> Result<(), CallError> {
+        let (uid, resource_version) = existing.read.clone();
+        let same = Preconditions { uid, resource_version };
+        let params = DeleteParams { preconditions: Some(same), ..DeleteParams::default() };
+        self.applied.remove(name);
+        match call("delete the MysqlCluster", self.api.delete(name, &params)).await {
+            Err(error) if !error.is_not_found() => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the first field of `template` that only the inventory may determine.
+pub fn inventory_field_in(template: &Map<String, Value>) -> Option<&'static str> {
+    INVENTORY_FIELDS.into_iter().find(|field| template.contains_key(*field))
+}
+
+/// Returns the problem of a template in which YAML 1.1 turned a word into a boolean. The API server does not check templates.
+pub(crate) fn yaml_boolean_problem(template: &Map<String, Value>) -> Option<&'static str> {
+    let mut hooks = template.get("hooks").and_then(Value::as_array).into_iter().flatten();
+    if hooks.any(|hook| hook.get("true").is_some()) {
+        return Some("template.hooks: YAML read an unquoted on as true; write events instead of on");
+    }
+    let canary = template.get("detection")?.get("writeCanary")?;
+    let problem =
+        "template.detection.writeCanary: YAML read an unquoted On or Off as a boolean; write Enabled or Disabled";
+    canary.is_boolean().then_some(problem)
+}
+
+fn spec(listed: &Listed, template: &Map<String, Value>) -> Value {
+    let server = |seed: &Seed| {
+        let more = [("zone", &seed.zone), ("region", &seed.region), ("promotion", &seed.promotion)];
+        let more = more.into_iter().filter_map(|(name, value)| Some((name.to_owned(), json!(value.as_ref()?))));
+        let place = [("host", json!(seed.addr.host())), ("port", json!(seed.addr.port()))];
+        Value::Object(place.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(more).collect())
+    };
+    let mut spec = template.clone();
+    spec.insert("clusterName".to_owned(), json!(listed.name));
+    spec.insert("servers".to_owned(), listed.servers.iter().map(server).collect());
+    if let Some(domain) = &listed.domain {
+        spec.insert("domain".to_owned(), json!(domain));
+    }
+    Value::Object(spec)
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::inventory_field_in as twice;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::{core::fleet::Inventory, testing::api_server::ApiServer};
+
+    fn listed(port: &str) -> Listed {
+        let row = [("name", "Shop"), ("host", "10.0.0.1"), ("port", port), ("promotion", "MustNot")];
+        let row: BTreeMap<_, _> = row.map(|(column, value)| (column.to_owned(), value.to_owned())).into();
+        Inventory::read(vec![row]).clusters["shop"].clone()
+    }
+
+    #[tokio::test]
+    async fn cluster_is_applied_again_only_after_a_change() {
+        let server = ApiServer::new();
+        let key = ClusterKey { namespace: "default".to_owned(), name: "all".to_owned() };
+        let mut members = Members::new(&server.client(), &key);
+        let template = json!({ "credentials": { "secretName": "s" } }).as_object().unwrap().clone();
+        assert!(members.apply("shop", &listed("3306"), &template, None).await.unwrap());
+        let applied = server.object("mysqlclusters", "default", "shop").unwrap();
+        assert_eq!(applied["spec"]["servers"], json!([{ "host": "10.0.0.1", "port": 3306, "promotion": "MustNot" }]));
+        assert_eq!(
+            (&applied["spec"]["clusterName"], &applied["metadata"]["labels"][LABEL_FLEET]),
+            (&json!("Shop"), &json!("all"))
+        );
+
+        let all = members.all().await.unwrap();
+        assert!(all["shop"].ours && !all["shop"].ready);
+        assert!(!members.apply("shop", &listed("3306"), &template, all.get("shop")).await.unwrap());
+        let mut changed = all["shop"].clone();
+        changed.generation = changed.generation.map_or(Some(1), |generation| Some(generation + 1));
+        assert!(members.apply("shop", &listed("3306"), &template, Some(&changed)).await.unwrap());
+        assert!(members.apply("shop", &listed("3307"), &template, all.get("shop")).await.unwrap());
+
+        let all = members.all().await.unwrap();
+        members.remove("shop", &all["shop"]).await.unwrap();
+        assert!(members.all().await.unwrap().is_empty());
+    }
+
+    #[test]
+    fn words_that_yaml_read_as_booleans_are_explained() {
+        let problem = |template: Value| yaml_boolean_problem(template.as_object().unwrap());
+        assert!(problem(json!({ "hooks": [{ "true": ["PostFailover"] }] })).unwrap().contains("write events"));
+        assert!(problem(json!({ "detection": { "writeCanary": false } })).unwrap().contains("Enabled or Disabled"));
+        assert_eq!(problem(json!({ "hooks": [{ "on": [] }], "detection": { "writeCanary": "On" } })), None);
+    }
+
+    #[test]
+    fn template_must_not_set_fields_that_come_from_the_inventory() {
+        let template = json!({ "servers": [] });
+        assert_eq!(inventory_field_in(template.as_object().unwrap()), Some("servers"));
+    }
+}

@@ -1,0 +1,176 @@
+//! Reconciles the MysqlCluster objects of one fleet with its inventory: validates the template, reads the inventory,
+//! applies and prunes the clusters, and writes the status.
+
+use std::collections::BTreeMap;
+
+use super::source;
+use crate::{
+    api::LABEL_FLEET,
+    controllers::{
+        fleet::{
+            members::{Member, Members, inventory_field_in, yaml_boolean_problem},
+            resource::{Fleet, Fleets, SyncResult},
+        },
+        shared::Shared,
+    },
+    core::{
+        fleet::{Inventory, Problems, decide_pruning},
+        model::{id::ClusterKey, time::Mono},
+        report::reason::Reason,
+    },
+    engine::ports::Clock,
+};
+
+/// Controller of one fleet.
+pub(super) struct FleetController {
+    shared: Shared,
+    fleets: Fleets,
+    members: Members,
+    /// MysqlCluster objects that are missing from the inventory, each with the time since which this process has
+    /// continuously seen it missing.
+    missing: BTreeMap<String, Mono>,
+    /// Result that was last written to the fleet's status, with the generation it applies to.
+    reported: Option<(Option<i64>, SyncResult)>,
+}
+
+impl FleetController {
+    pub(super) fn new(shared: &Shared, fleets: &Fleets, fleet: &Fleet) -> Self {
+        let members = Members::new(&shared.client, &fleet.key());
+        Self { shared: shared.clone(), fleets: fleets.clone(), members, missing: BTreeMap::new(), reported: None }
+    }
+
+    /// Runs one reconciliation. Writes the status only if the result has changed.
+    pub(super) async fn reconcile(&mut self, fleet: &Fleet) {
+        let generation = fleet.generation();
+        if fleet.is_new() && self.reported.as_ref().is_none_or(|(reported, _)| *reported != generation) {
+            self.write_status(fleet, None).await;
+        }
+        let result = (generation, self.sync(fleet).await.unwrap_or_else(|failure| failure));
+        if self.reported.as_ref() != Some(&result) {
+            log(fleet, &result.1);
+            if self.write_status(fleet, Some(&result.1)).await {
+                self.reported = Some(result);
+            }
+        }
+    }
+
+    /// Reads the inventory and brings the clusters in line with it. A failure restarts the pruning delay.
+    async fn sync(&mut self, fleet: &Fleet) -> Result<SyncResult, SyncResult> {
+        let missing = std::mem::take(&mut self.missing);
+        validate(fleet).map_err(|problem| failure("InvalidTemplate", problem))?;
+
+        let source = fleet.source(&self.shared.client).await;
+        let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
+        let secrets = source.secrets();
+        let inventory = source::read(source, fleet.single_page()).await.map_err(|error| {
+            failure(Reason::SourceFailed.name(), format!("failed to read the inventory: {error}")).redacted(&secrets)
+        })?;
+        let existing = self.members.all().await;
+        let existing = existing.map_err(|error| failure(Reason::ApiUnavailable.name(), error.to_string()))?;
+
+        let mut problems = self.apply(fleet, &inventory, &existing).await;
+        let missing = self.prune(fleet, &inventory, &existing, &missing, &mut problems).await;
+        let found = SyncResult {
+            clusters: Some(inventory.clusters.len()),
+            missing,
+            reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
+            problems: problems.into_lines(),
+            warnings: inventory.warnings,
+        };
+        Ok(found.redacted(&secrets))
+    }
+
+    /// Creates or updates the clusters that the inventory lists.
+    async fn apply(&mut self, fleet: &Fleet, inventory: &Inventory, existing: &BTreeMap<String, Member>) -> Problems {
+        let ClusterKey { namespace, name: fleet_name } = fleet.key();
+        let mut problems = Problems::of(inventory);
+        for (name, listed) in &inventory.clusters {
+            let member = existing.get(name);
+            if member.is_some_and(|member| !member.ours) {
+                problems.push(format!("MysqlCluster {name} already exists and is not part of this fleet; to adopt it, run: kubectl -n {namespace} label --overwrite mysqlcluster {name} {LABEL_FLEET}={fleet_name}"));
+            } else if member.is_some() && inventory.partial.is_some() {
+                // Some of its servers may be in the missing rows.
+                continue;
+            } else if !self.shared.leads() {
+                problems.push(
+                    "this operator replica lost leadership; the next leader applies the remaining clusters".to_owned(),
+                );
+                break;
+            } else if let Err(error) = self.members.apply(name, listed, fleet.template(), member).await {
+                problems.push(format!("MysqlCluster {name}: {error}"));
+            }
+        }
+        problems
+    }
+
+    /// Deletes the fleet's clusters that the inventory no longer lists, as far as `spec.prune` allows. Returns the number
+    /// of such clusters that remain.
+    async fn prune(
+        &mut self,
+        fleet: &Fleet,
+        inventory: &Inventory,
+        existing: &BTreeMap<String, Member>,
+        missing: &BTreeMap<String, Mono>,
+        problems: &mut Problems,
+    ) -> usize {
+        let ours = existing.iter().filter(|(_, member)| member.ours);
+        let present = ours.map(|(name, member)| (name.clone(), member.ready)).collect();
+        let plan =
+            decide_pruning(inventory, &present, missing, problems.count(), &fleet.prune(), self.shared.clock.now());
+        self.missing = plan.missing;
+        let mut remaining = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
+        for (name, member) in plan.remove.iter().filter_map(|name| Some((name, existing.get(name)?))) {
+            if member.recovering || !self.shared.leads() {
+                continue;
+            }
+            tracing::warn!(fleet = %fleet.key(), name, "deleting a MysqlCluster that the inventory no longer lists");
+            match self.members.remove(name, member).await {
+                Ok(()) => remaining = remaining.saturating_sub(1),
+                Err(error) => problems.push(format!("MysqlCluster {name}: {error}")),
+            }
+        }
+        if let Some(blocked) = plan.held {
+            problems.push(blocked);
+        }
+        remaining
+    }
+
+    /// Writes the fleet's status, and returns whether that succeeded.
+    async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> bool {
+        let result = self.fleets.write_status(fleet, found).await;
+        result
+            .inspect_err(
+                |error| tracing::warn!(fleet = %fleet.key(), %error, "failed to write the status of the MysqlFleet"),
+            )
+            .is_ok()
+    }
+}
+
+fn validate(fleet: &Fleet) -> Result<(), String> {
+    if let Some(excess) = fleet.excess() {
+        return Err(excess.to_owned());
+    }
+    if let Some(field) = inventory_field_in(fleet.template()) {
+        return Err(format!(
+            "template.{field} must not be set, because the inventory determines it; remove it from spec.template"
+        ));
+    }
+    yaml_boolean_problem(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
+}
+
+fn failure(reason: &'static str, problem: String) -> SyncResult {
+    SyncResult { problems: vec![problem], reason, ..SyncResult::default() }
+}
+
+fn log(fleet: &Fleet, found: &SyncResult) {
+    let (key, clusters) = (fleet.key(), found.clusters.unwrap_or_default());
+    for warning in &found.warnings {
+        tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");
+    }
+    match found.problems.first() {
+        None => tracing::info!(fleet = %key, clusters, "the MysqlClusters of the fleet match its inventory"),
+        Some(problem) => {
+            tracing::warn!(fleet = %key, clusters, reason = found.reason, problem, "failed to synchronize the fleet with its inventory")
+        }
+    }
+}

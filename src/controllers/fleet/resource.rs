@@ -1,0 +1,512 @@
+//! Watches `MysqlFleet` objects, reads the Secrets of their inventory sources, and writes their status.
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use crate::controllers::fleet::members;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, Client, ResourceExt,
+    api::PostParams,
+    core::DeserializeGuard,
+    runtime::watcher::{self, Event},
+};
+use secrecy::{ExposeSecret, SecretString};
+use serde_json::{Map, Value};
+use tokio::time::sleep;
+
+use crate::{
+    api::{
+        FIELD_MANAGER, MysqlFleet, MysqlFleetStatus,
+        common::Truth,
+        mysql_fleet::{HttpSource, Seed, SqlSource},
+    },
+    core::{
+        fleet::{PROBLEMS_MAX, Prune, Row},
+        model::id::ClusterKey,
+        report::{
+            reason::Reason,
+            redact::{header_secrets, redact, unlike_user},
+        },
+    },
+    k8s::{
+        cache,
+        conditions::{self, DesiredCondition},
+        deadline::{CallError, LIST, call, within},
+        secrets::{SecretError, fetch},
+    },
+};
+
+/// Minimum time between two reads of an inventory.
+const INTERVAL_MIN: Duration = Duration::from_secs(10);
+/// Pause before the next list when the `MysqlFleet` CRD or the permission to list it is missing.
+const UNAVAILABLE_RETRY: Duration = Duration::from_secs(60);
+/// Interval between lists when the operator may list fleets but not watch them.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
+const PROBLEM_LEN_MAX: usize = 2048;
+/// Condition reasons of transient failures, which can clear without user action.
+const TRANSIENT_REASONS: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];
+/// The CA certificate's key in a source's Secret. For an HTTP source, all other keys are sent as headers.
+const CA: &str = "ca.crt";
+
+/// A `MysqlFleet` from the API server, which may have failed to parse.
+pub(crate) type FleetObject = DeserializeGuard<MysqlFleet>;
+
+/// The source of a fleet's inventory, with the credentials to read it. `Debug` prints none of it, because it contains
+/// secrets.
+#[derive(Clone)]
+pub enum Source {
+    /// A SQL query on a MySQL database.
+    Sql {
+        /// Host name or IP address.
+        host: String,
+        /// TCP port.
+        port: u16,
+        /// User name.
+        user: String,
+        /// Password.
+        password: SecretString,
+        /// Default database.
+        database: Option<String>,
+        /// CA certificate for verifying the server, as PEM.
+        ca: Option<Vec<u8>>,
+        /// Query that returns the inventory rows.
+        query: String,
+    },
+    /// An HTTP request.
+    Http {
+        /// Request URL.
+        url: String,
+        /// JSON pointer to the rows in the response. Empty if the response itself is the list of rows.
+        pointer: String,
+        /// Request headers from the Secret. Their values are confidential.
+        headers: BTreeMap<String, String>,
+        /// CA certificate as PEM. If set, no other authority is trusted.
+        ca: Option<Vec<u8>>,
+    },
+    /// Rows listed in the spec (`source.seeds`).
+    Rows(Vec<Row>),
+}
+
+impl Source {
+    /// Returns the password or the header values that are sent to the inventory, for redaction.
+    pub(crate) fn secrets(&self) -> Vec<SecretString> {
+        match self {
+            Self::Sql { user, password, .. } => {
+                unlike_user((user, password.expose_secret())).into_iter().map(SecretString::from).collect()
+            }
+            Self::Http { headers, .. } => {
+                headers.values().flat_map(|value| header_secrets(value)).map(SecretString::from).collect()
+            }
+            Self::Rows(_) => Vec::new(),
+        }
+    }
+}
+
+impl std::fmt::Debug for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Source")
+    }
+}
+
+/// A `MysqlFleet` object.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Fleet {
+    object: MysqlFleet,
+}
+
+impl Fleet {
+    /// Logs and skips a fleet that cannot be parsed, so that it does not stop other fleets.
+    pub(crate) fn parsed(guard: FleetObject) -> Option<Self> {
+        let object = guard.0.inspect_err(|invalid| {
+            let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
+            tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
+        });
+        object.ok().map(|object| Self { object })
+    }
+
+    /// Returns the namespace and name.
+    #[must_use]
+    pub fn key(&self) -> ClusterKey {
+        ClusterKey { namespace: self.object.namespace().unwrap_or_default(), name: self.object.name_any() }
+    }
+
+    /// Returns `metadata.generation`.
+    #[must_use]
+    pub fn generation(&self) -> Option<i64> {
+        self.object.metadata.generation
+    }
+
+    /// Returns `metadata.uid`.
+    #[must_use]
+    pub fn uid(&self) -> String {
+        self.object.uid().unwrap_or_default()
+    }
+
+    /// Checks whether the status does not reflect the current generation of the spec yet.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
+    }
+
+    /// Checks whether `other` has the same spec.
+    #[must_use]
+    pub fn has_same_spec(&self, other: &Self) -> bool {
+        self.object.spec == other.object.spec
+    }
+
+    /// Returns the time between two reads of the inventory.
+    #[must_use]
+    pub fn interval(&self) -> Duration {
+        Duration::from_millis(self.object.spec.interval.as_ms()).max(INTERVAL_MIN)
+    }
+
+    /// Returns `spec.template`, the spec fields that all clusters of the fleet share.
+    #[must_use]
+    pub fn template(&self) -> &Map<String, Value> {
+        &self.object.spec.template
+    }
+
+    /// Returns a message that names the size limit that the template exceeds, if any. [`Fleet::template`] is empty in
+    /// that case.
+    pub(crate) fn excess(&self) -> Option<&str> {
+        cache::excess(&self.object.metadata)
+    }
+
+    /// Checks whether the paging fields in the response of an HTTP source are ignored.
+    pub(crate) fn single_page(&self) -> bool {
+        self.object.spec.source.http.as_ref().is_some_and(|http| http.single_page == Some(true))
+    }
+
+    /// Returns the rules for deleting `MysqlCluster` objects that the inventory no longer lists.
+    #[must_use]
+    pub fn prune(&self) -> Prune {
+        let prune = &self.object.spec.prune;
+        Prune {
+            after_ms: prune.after.map(crate::api::common::Duration::as_ms),
+            keep_when_down: prune.keep_when_down,
+            max_share: prune.max_share,
+        }
+    }
+
+    /// Returns the inventory source, with the credentials read from its Secret.
+    ///
+    /// # Errors
+    /// [`SecretError`].
+    pub async fn source(&self, client: &Client) -> Result<Source, SecretError> {
+        let secrets: Api<Secret> = Api::namespaced(client.clone(), &self.key().namespace);
+        let source = &self.object.spec.source;
+        match (&source.sql, &source.http) {
+            (Some(sql), _) => database(&secrets, sql).await,
+            (None, Some(http)) => request(&secrets, http).await,
+            (None, None) => Ok(Source::Rows(source.seeds.iter().flatten().map(row).collect())),
+        }
+    }
+}
+
+fn row(seed: &Seed) -> Row {
+    let pairs = [("name", seed.name.clone()), ("host", seed.host.clone())];
+    // Omit the default port. The API server fills it in, and it must not contradict a port given in `host`.
+    let port = (seed.port != crate::api::mysql_cluster::MYSQL_PORT).then(|| ("port", seed.port.to_string()));
+    let domain = seed.domain.clone().map(|domain| ("domain", domain));
+    pairs.into_iter().chain(port).chain(domain).map(|(column, value)| (column.to_owned(), value)).collect()
+}
+
+async fn database(secrets: &Api<Secret>, sql: &SqlSource) -> Result<Source, SecretError> {
+    let secret = fetch(secrets, &sql.secret_name).await?;
+    let text = |key| secret.text_opt(key).map(|text| text.map(|text| text.expose_secret().to_owned()));
+    let port = text("port")?.map(|text| text.trim().parse());
+    Ok(Source::Sql {
+        host: secret.text("host")?.expose_secret().trim().to_owned(),
+        port: match port {
+            Some(Ok(port)) => port,
+            Some(Err(_)) => return Err(SecretError::NotText { name: sql.secret_name.clone(), key: "port" }),
+            None => crate::api::mysql_cluster::MYSQL_PORT,
+        },
+        user: secret.text("username")?.expose_secret().to_owned(),
+        password: secret.text("password")?,
+        database: text("database")?,
+        ca: secret.bytes(CA).ok(),
+        query: sql.query.clone(),
+    })
+}
+
+async fn request(secrets: &Api<Secret>, http: &HttpSource) -> Result<Source, SecretError> {
+    let secret = match &http.secret_name {
+        Some(name) => Some(fetch(secrets, name).await?),
+        None => None,
+    };
+    let mut headers = BTreeMap::new();
+    for (key, value) in secret.iter().flat_map(crate::k8s::secrets::Loaded::texts).filter(|(key, _)| key != CA) {
+        headers.insert(key, value);
+    }
+    let ca = secret.and_then(|secret| secret.bytes(CA).ok());
+    let pointer = http.pointer.clone().unwrap_or_default();
+    Ok(Source::Http { url: http.url.clone(), pointer, headers, ca })
+}
+
+/// Result of one synchronization of a fleet with its inventory.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SyncResult {
+    /// Number of clusters in the inventory. `None` if the inventory could not be read.
+    pub clusters: Option<usize>,
+    /// Number of the fleet's `MysqlCluster` objects that the inventory does not list.
+    pub missing: usize,
+    /// Error messages, most important first.
+    pub problems: Vec<String>,
+    /// Parts of the inventory that were ignored or guessed.
+    pub warnings: Vec<String>,
+    /// Condition reason in CamelCase.
+    pub reason: &'static str,
+}
+
+impl SyncResult {
+    /// Redacts `secrets` from the problems and warnings, which quote the inventory's errors and values.
+    pub(crate) fn redacted(self, secrets: &[SecretString]) -> Self {
+        let redacted = |problem: &String| redact(problem, secrets.iter().map(ExposeSecret::expose_secret));
+        let [problems, warnings] = [&self.problems, &self.warnings].map(|list| list.iter().map(redacted).collect());
+        Self { problems, warnings, ..self }
+    }
+}
+
+/// API access to the `MysqlFleet` objects of the watched namespaces.
+#[derive(Clone)]
+pub struct Fleets {
+    apis: Vec<Api<FleetObject>>,
+    client: Client,
+}
+
+impl std::fmt::Debug for Fleets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Fleets").field("apis", &self.apis).finish_non_exhaustive()
+    }
+}
+
+impl Fleets {
+    /// Creates the client for `namespaces`. An empty list means all namespaces.
+    #[must_use]
+    pub fn new(client: &Client, namespaces: &[String]) -> Self {
+        let apis = match namespaces {
+            [] => vec![Api::all(client.clone())],
+            names => names.iter().map(|name| Api::namespaced(client.clone(), name)).collect(),
+        };
+        Self { apis, client: client.clone() }
+    }
+
+    /// Lists the fleets. Skips a namespace for which the list is forbidden or not found.
+    ///
+    /// # Errors
+    /// [`CallError`] if a list fails for another reason, or if every namespace was skipped.
+    pub async fn all(&self) -> Result<Vec<Fleet>, CallError> {
+        let (mut all, mut closed) = (Vec::new(), Vec::new());
+        for api in &self.apis {
+            match within(LIST, "list the MysqlFleets", cache::list(api)).await {
+                Ok(found) => all.extend(found.into_iter().filter_map(Fleet::parsed)),
+                Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
+                Err(error) => return Err(error),
+            }
+        }
+        let all_closed = closed.len() == self.apis.len();
+        closed.pop().filter(|_| all_closed).map_or(Ok(all), Err)
+    }
+
+    /// Starts one endless watch for each namespace, or a single one for all namespaces.
+    pub(crate) fn watches(&self) -> Vec<BoxStream<'static, Event<FleetObject>>> {
+        self.apis.iter().cloned().map(watch).collect()
+    }
+
+    /// Writes the status of a fleet if it has changed. `found` is `None` while the inventory has not been read for the
+    /// current spec.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
+        let (api, name) =
+            (Api::<MysqlFleet>::namespaced(self.client.clone(), &fleet.key().namespace), &fleet.key().name);
+        let mut object = call("read the MysqlFleet", api.get(name)).await?;
+        let before = object.status.take().unwrap_or_default();
+        let status = status(found, &before, fleet.object.metadata.generation);
+        if status == before {
+            return Ok(());
+        }
+        object.status = Some(status);
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        call("write the status of the MysqlFleet", api.replace_status(name, &params, &object)).await.map(drop)
+    }
+}
+
+fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Option<i64>) -> MysqlFleetStatus {
+    let render =
+        |wanted: [DesiredCondition; 3]| conditions::render(&before.conditions, &wanted, generation, Timestamp::now());
+    let Some(found) = found else {
+        let wanted = [("Ready", Truth::Unknown), ("Reconciling", Truth::True), ("Stalled", Truth::False)];
+        let reading = |(type_, truth)| DesiredCondition::new(type_, truth, "Reading", "the inventory is being read");
+        let conditions = render(wanted.map(reading));
+        return MysqlFleetStatus { observed_generation: generation, conditions, ..before.clone() };
+    };
+    let number = |count: usize| i64::try_from(count).ok();
+    let short = |text: &String| conditions::cut(text, PROBLEM_LEN_MAX).to_owned();
+    let message = found.problems.first().or(found.warnings.first()).map(short).unwrap_or_default();
+    let condition = |type_, holds: bool| DesiredCondition::new(type_, Truth::from(holds), found.reason, &message);
+    let (healthy, transient) =
+        (found.problems.is_empty(), TRANSIENT_REASONS.iter().any(|reason| reason.is(found.reason)));
+    let stalled = !healthy && !transient;
+    let read = found.clusters.is_some();
+    MysqlFleetStatus {
+        observed_generation: generation,
+        clusters: found.clusters.and_then(number).or(before.clusters),
+        missing: number(found.missing).filter(|_| read).or(before.missing),
+        problems: found.problems.iter().take(PROBLEMS_MAX).map(short).collect(),
+        warnings: found.warnings.iter().map(short).collect(),
+        conditions: render([
+            condition("Ready", healthy),
+            condition("Reconciling", transient),
+            condition("Stalled", stalled),
+        ]),
+    }
+}
+
+/// Watches fleets and handles all errors. If the CRD or the permission to list it is missing, the installation does not
+/// use fleets, and the list is reported as empty. If only the permission to watch is missing, the fleets are polled.
+fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
+    let start = |api: Api<FleetObject>, pause| {
+        stream::once(sleep(pause)).flat_map(move |()| cache::watch(api.clone(), watcher::Config::default())).boxed()
+    };
+    let initial = (start(api.clone(), Duration::ZERO), api, false);
+    let events = stream::unfold(initial, move |(mut events, api, mut failing)| async move {
+        let event = loop {
+            match events.next().await? {
+                Ok(event) => break event,
+                Err(error @ watcher::Error::InitialListFailed(_)) if matches!(code(&error), Some(403 | 404)) => {
+                    events = start(api.clone(), UNAVAILABLE_RETRY);
+                    break Event::InitDone;
+                }
+                Err(error) if matches!(code(&error), Some(403 | 404)) => events = start(api.clone(), POLL_INTERVAL),
+                // An expired resource version is routine. The watch lists again.
+                Err(error) if failing || code(&error) == Some(410) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "failed to watch the MysqlFleets; retrying");
+                    failing = true;
+                }
+            }
+        };
+        failing &= matches!(event, Event::Init | Event::InitApply(_));
+        Some((event, (events, api, failing)))
+    });
+    events.boxed()
+}
+
+/// Returns the HTTP status of a failed list or watch, if the API server responded.
+fn code(error: &watcher::Error) -> Option<u16> {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status))
+        | WatchError(status) => Some(status.code),
+        _ => None,
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::SyncResult as Found;
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::api_server::{ApiServer, Fault, Verb};
+
+    /// Returns `type status reason` for each condition.
+    fn summary(status: &MysqlFleetStatus) -> Vec<String> {
+        let summary = |one: &Condition| format!("{} {} {}", one.type_, one.status, one.reason);
+        status.conditions.iter().map(summary).collect()
+    }
+
+    #[test]
+    fn conditions_distinguish_transient_failures_from_those_that_need_a_fix() {
+        let found = |problems: &[&str], reason| SyncResult {
+            clusters: Some(2),
+            missing: 0,
+            problems: problems.iter().map(|problem| (*problem).to_owned()).collect(),
+            warnings: Vec::new(),
+            reason,
+        };
+        let reading = status(None, &MysqlFleetStatus::default(), Some(1));
+        assert_eq!(summary(&reading), ["Ready Unknown Reading", "Reconciling True Reading", "Stalled False Reading"]);
+        let healthy = status(Some(&found(&[], "InStep")), &reading, Some(1));
+        assert_eq!(summary(&healthy), ["Ready True InStep", "Reconciling False InStep", "Stalled False InStep"]);
+        let wrong = status(Some(&found(&["it has no name"], "Incomplete")), &healthy, Some(1));
+        assert_eq!(
+            summary(&wrong),
+            ["Ready False Incomplete", "Reconciling False Incomplete", "Stalled True Incomplete"]
+        );
+        assert_eq!(wrong.conditions[2].message, "it has no name");
+        for reason in ["SourceFailed", "ApiUnavailable"] {
+            let transient = status(Some(&found(&["no answer in time"], reason)), &healthy, Some(1));
+            let wanted =
+                ["Ready False", "Reconciling True", "Stalled False"].map(|summary| format!("{summary} {reason}"));
+            assert_eq!(summary(&transient), wanted, "a transient failure must not end a wait for the fleet");
+        }
+        let changed = status(None, &wrong, Some(2));
+        assert_eq!((changed.observed_generation, changed.clusters, changed.problems.len()), (Some(2), Some(2), 1));
+    }
+
+    #[test]
+    fn problems_do_not_quote_the_token_of_the_source() {
+        let headers = [("Authorization".to_owned(), "Bearer t0ken-of-the-cmdb".to_owned())].into();
+        let source = Source::Http { url: String::new(), pointer: String::new(), headers, ca: None };
+        let found = SyncResult {
+            problems: vec!["line 1: \"t0ken-of-the-cmdb\" is no port".to_owned()],
+            ..SyncResult::default()
+        };
+        assert_eq!(found.redacted(&source.secrets()).problems, ["line 1: \"[redacted]\" is no port"]);
+    }
+
+    fn with_fleet() -> ApiServer {
+        let server = ApiServer::new();
+        let spec = json!({ "source": { "seeds": [] }, "template": {} });
+        server.put(
+            "mysqlfleets",
+            &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet",
+                "metadata": { "name": "all", "namespace": "here" }, "spec": spec }),
+        );
+        server
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn watch_polls_if_watching_is_forbidden_and_reports_no_fleets_if_listing_is() {
+        for (forbidden, listed, pause) in [(Verb::Watch, 1, POLL_INTERVAL), (Verb::List, 0, UNAVAILABLE_RETRY)] {
+            let server = with_fleet();
+            server.set_faults(move |call| (call.verb == forbidden).then_some(Fault::Refuse(403)));
+            let started = tokio::time::Instant::now();
+            let events: Vec<_> = watch(Api::all(server.client())).take(2 * (2 + listed)).collect().await;
+            assert_eq!(events.iter().filter(|event| matches!(event, Event::InitDone)).count(), 2, "{events:?}");
+            assert!((pause..pause * 2).contains(&started.elapsed()), "{forbidden:?}: {:?}", started.elapsed());
+        }
+    }
+
+    #[tokio::test]
+    async fn deleted_namespace_does_not_stop_fleets_in_other_namespaces() {
+        let server = with_fleet();
+        server.set_faults(|call| (call.namespace == "gone").then_some(Fault::Refuse(403)));
+        let found = |namespaces: &[&str]| {
+            let namespaces: Vec<_> = namespaces.iter().map(|name| (*name).to_owned()).collect();
+            let fleets = Fleets::new(&server.client(), &namespaces);
+            async move { fleets.all().await }
+        };
+        assert_eq!(found(&["gone", "here"]).await.unwrap().len(), 1);
+        assert!(found(&["gone"]).await.unwrap_err().is_forbidden(), "an installation without fleets gets an error");
+    }
+}

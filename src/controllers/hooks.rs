@@ -1,0 +1,195 @@
+//! Runs the hooks of one cluster. Each recovery with hooks has its own task, which creates a hook's Job as soon as its
+//! event occurs. A failover waits only for hooks that can veto it.
+
+pub mod job;
+mod poll;
+mod runner;
+mod unrecorded;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout_at},
+};
+
+use self::runner::HookRunner;
+use super::{
+    cluster::inputs::Objects,
+    tasks::{Task, spawn},
+};
+use crate::{
+    controllers::{
+        cluster::validate::Desired,
+        failover::{
+            records::{self, Records, hooks::HookRunState},
+            switchovers::Switchovers,
+        },
+        shared::Shared,
+    },
+    core::{
+        failover::{
+            hook::{self, Event, Run},
+            recovery::Recovery,
+        },
+        model::id::ClusterKey,
+        report::status::ClusterView,
+    },
+    k8s::jobs::Outcome,
+};
+
+/// Margin by which the hook task times out before the caller that waits for it, so that the task can still report why a
+/// hook is late.
+const REPORT_MARGIN: Duration = Duration::from_millis(500);
+
+/// Failure reason of a blocking hook that timed out.
+const TIMED_OUT: &str = "the hook did not finish within its timeout";
+
+/// Inputs and clients for running the hooks of one cluster.
+pub(crate) struct HookContext {
+    pub(crate) shared: Shared,
+    pub(crate) key: ClusterKey,
+    pub(crate) records: Records,
+    pub(crate) switchovers: Switchovers,
+    pub(crate) desired: watch::Receiver<Arc<Desired>>,
+    pub(crate) view: watch::Receiver<Option<ClusterView>>,
+}
+
+/// Hook task of one recovery, or of one event that has no record.
+struct HookTask {
+    updates: watch::Sender<Recovery>,
+    /// Current outcome of each hook run.
+    outcomes: watch::Receiver<Vec<Outcome>>,
+    /// Whether the record has appeared in the watch cache.
+    listed: bool,
+    task: Task,
+}
+
+/// Hook runner of one cluster.
+#[derive(Clone)]
+pub(crate) struct Hooks {
+    context: Arc<HookContext>,
+    tasks: Arc<Mutex<BTreeMap<String, HookTask>>>,
+}
+
+impl Hooks {
+    pub(crate) fn new(context: HookContext) -> Self {
+        Self { context: Arc::new(context), tasks: Arc::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, HookTask>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notifies the hook task that this process has just persisted `recovery`.
+    pub(crate) fn recorded(&self, recovery: &Recovery) {
+        if !recovery.hooks.is_empty() {
+            self.follow(&recovery.record, recovery, None);
+        }
+    }
+
+    /// Processes the records from the watch cache. Another process may have written them, or left hook runs unfinished.
+    pub(crate) fn observe(&self, objects: &Objects) {
+        let refused = self.refused(objects);
+        let open = records::hooks::open(&objects.records, &self.context.key.name);
+        // Skip recoveries that this process is executing. Its own state is newer than the watch cache.
+        let is_ours =
+            |recovery: &Recovery| recovery.executor == self.context.shared.identity && !recovery.phase.finished();
+        for (recovery, runs) in open.iter().filter(|(recovery, _)| !is_ours(recovery)) {
+            self.follow(&recovery.record, recovery, Some(runs));
+        }
+        let mut tasks = self.lock();
+        tasks.retain(|record, hook_task| {
+            let open = open.iter().any(|(recovery, _)| recovery.record == *record);
+            let done = hook_task.listed || hook_task.task.is_finished() && !refused.contains(record);
+            hook_task.listed |= open;
+            open || !done
+        });
+    }
+
+    /// Passes `recovery` to the hook task `name`, and starts that task if necessary. `recorded` holds the persisted
+    /// state of the runs if `recovery` was read from the watch cache.
+    fn follow(
+        &self,
+        name: &str,
+        recovery: &Recovery,
+        recorded: Option<&[HookRunState]>,
+    ) -> watch::Receiver<Vec<Outcome>> {
+        let mut tasks = self.lock();
+        let same = |hook_task: &&mut HookTask| hook_task.updates.borrow().epoch == recovery.epoch;
+        if let Some(hook_task) = tasks.get_mut(name).filter(same) {
+            hook_task.updates.send_if_modified(|old| {
+                // The watch cache can lag, so it must not overwrite a recovery that is known to have finished.
+                let newer = *old != *recovery && (recorded.is_none() || !old.phase.finished());
+                if newer {
+                    old.clone_from(recovery);
+                }
+                newer
+            });
+            return hook_task.outcomes.clone();
+        }
+        let (updates, receiver) = watch::channel(recovery.clone());
+        let fresh = || recovery.hooks.iter().cloned().map(HookRunState::fresh).collect();
+        let runs = recorded.map_or_else(fresh, <[_]>::to_vec);
+        let (sender, outcomes) = watch::channel(runs.iter().map(|ran| ran.outcome.clone()).collect());
+        let task = HookRunner::new(Arc::clone(&self.context), receiver, sender, runs).run();
+        let task = spawn(task);
+        let hook_task = HookTask { updates, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
+        tasks.insert(name.to_owned(), hook_task);
+        outcomes
+    }
+
+    /// Waits for the `PreFailover` hooks that can veto a failover. The failover's record must already exist.
+    ///
+    /// # Errors
+    /// The failure reason of the first hook that vetoes it.
+    pub(crate) async fn await_pre_failover(&self, recovery: &Recovery) -> Result<(), String> {
+        self.await_blocking(&recovery.record, recovery, Event::PreFailover).await
+    }
+
+    async fn await_blocking(&self, name: &str, recovery: &Recovery, on: Event) -> Result<(), String> {
+        if recovery.hooks.is_empty() {
+            return Ok(());
+        }
+        let mut outcomes = self.follow(name, recovery, None);
+        let desired = Arc::clone(&self.context.desired.borrow());
+        let blocking = blocking_runs(&desired, &recovery.hooks, on);
+        let until = Instant::now() + blocking_timeout(&desired, &recovery.hooks, on);
+        loop {
+            let now = outcomes.borrow_and_update().clone();
+            let mut open = None;
+            for index in &blocking {
+                let run = recovery.hooks.get(*index).map_or("", |run| run.hook.as_str());
+                match now.get(*index) {
+                    Some(Outcome::Failed(reason)) => return Err(format!("vetoed by hook {run}: {reason}")),
+                    Some(Outcome::Succeeded) => {}
+                    _ => open = open.or(Some(run)),
+                }
+            }
+            let Some(run) = open else { return Ok(()) };
+            if !matches!(timeout_at(until, outcomes.changed()).await, Ok(Ok(()))) {
+                return Err(format!("vetoed by hook {run}: {TIMED_OUT}"));
+            }
+        }
+    }
+}
+
+/// Returns the indexes of the runs for the event `on` that block the recovery and can veto it.
+fn blocking_runs(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
+    let blocks = |(_, run): &(usize, &Run)| run.on == on && hook::gates(&desired.policy.hooks, run);
+    runs.iter().enumerate().filter(blocks).map(|(index, _)| index).collect()
+}
+
+/// Returns the total timeout of the blocking hooks for the event `on`. It includes the startup time of their pods.
+fn blocking_timeout(desired: &Desired, runs: &[Run], on: Event) -> Duration {
+    let of = |index: usize| desired.hooks.iter().find(|hook| Some(&hook.name) == runs.get(index).map(|run| &run.hook));
+    let timeouts = blocking_runs(desired, runs, on).into_iter().filter_map(of).map(|hook| hook.timeout.as_ms());
+    Duration::from_millis(timeouts.sum())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,216 @@
+//! Task that drives all hook runs of one recovery to completion.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use futures::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, join_all},
+    stream::FuturesUnordered,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{
+    HookContext, REPORT_MARGIN, TIMED_OUT,
+    poll::{POLL_INTERVAL, RunState},
+};
+use crate::{
+    controllers::failover::records::hooks::HookRunState,
+    core::failover::{
+        hook::{self, Run},
+        recovery::Recovery,
+    },
+    engine::ports::JournalError,
+    k8s::jobs::Outcome,
+    telemetry::event::{Event, hook::HookEnded},
+};
+
+/// Polling interval for Jobs just after one was created, and while a blocking hook is unfinished.
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// State of the hook task of one recovery.
+pub(super) struct HookRunner {
+    context: Arc<HookContext>,
+    updates: watch::Receiver<Recovery>,
+    outcomes: watch::Sender<Vec<Outcome>>,
+    runs: Vec<RunState>,
+    /// Runs that are being polled now or are in the pause after a poll.
+    polling: BTreeSet<usize>,
+    /// Time of the latest update to the recovery.
+    updated_at: Instant,
+    /// Time at which the latest Job was created.
+    created_at: Instant,
+    /// Time at which this task first ran as the leader. The timeout of blocking hooks counts from here.
+    begun: Option<Instant>,
+}
+
+impl HookRunner {
+    pub(super) fn new(
+        context: Arc<HookContext>,
+        updates: watch::Receiver<Recovery>,
+        outcomes: watch::Sender<Vec<Outcome>>,
+        runs: Vec<HookRunState>,
+    ) -> Self {
+        let now = Instant::now();
+        let runs = runs.into_iter().map(RunState::new).collect();
+        Self {
+            context,
+            updates,
+            outcomes,
+            runs,
+            polling: BTreeSet::new(),
+            updated_at: now,
+            created_at: now,
+            begun: None,
+        }
+    }
+
+    /// Runs until the hooks of all events that occurred have finished and their outcomes are persisted.
+    pub(super) async fn run(mut self) {
+        // Each run has its own poll and its own pause. A slow poll of one Job therefore delays neither the creation of
+        // other Jobs nor the detection that they have finished.
+        let mut polls = FuturesUnordered::new();
+        let mut pauses = FuturesUnordered::<BoxFuture<'static, usize>>::new();
+        loop {
+            let recovery = Arc::new(self.updates.borrow_and_update().clone());
+            if self.context.shared.leads() {
+                self.begun.get_or_insert_with(Instant::now);
+                polls.extend(self.polls(&recovery));
+                if polls.is_empty() && self.persist_if_finished(&recovery).await {
+                    return;
+                }
+            }
+            let pause = self.pause();
+            tokio::select! {
+                changed = self.updates.changed() => match changed {
+                    Ok(()) => self.updated_at = Instant::now(),
+                    Err(_) => return,
+                },
+                Some((index, state)) = polls.next() => {
+                    self.store(&recovery, index, state);
+                    pauses.push(sleep(self.pause()).map(move |()| index).boxed());
+                }
+                Some(index) = pauses.next() => {
+                    self.polling.remove(&index);
+                }
+                // Retry later: this process may have become the leader, or a failed write of the outcomes may succeed.
+                () = sleep(pause), if polls.is_empty() && pauses.is_empty() => {}
+            }
+        }
+    }
+
+    /// Returns the pause before a run is polled again.
+    fn pause(&self) -> Duration {
+        let gated = self.runs.iter().any(|state| self.is_blocking(&state.ran.run) && state.ended().is_none());
+        // Poll young Jobs more often, because most hooks are short and the next hook may be waiting for this one.
+        if gated {
+            FAST_POLL_INTERVAL
+        } else {
+            (self.created_at.elapsed() / 4).clamp(FAST_POLL_INTERVAL, POLL_INTERVAL)
+        }
+    }
+
+    fn is_blocking(&self, run: &Run) -> bool {
+        hook::gates(&self.context.desired.borrow().policy.hooks, run)
+    }
+
+    /// Returns all runs, and for each whether it succeeded. `None` means that it has not finished.
+    fn ends(&self) -> (Vec<Run>, Vec<Option<bool>>) {
+        self.runs.iter().map(|state| (state.ran.run.clone(), state.ended())).unzip()
+    }
+
+    /// Checks whether the recovery has finished and all its hooks have run. Once the recovery has finished, also
+    /// persists the hook outcomes.
+    async fn persist_if_finished(&mut self, recovery: &Recovery) -> bool {
+        let recorded = !recovery.record.is_empty();
+        if !recovery.phase.finished() && recorded {
+            return false;
+        }
+        let configured = self.context.desired.borrow().policy.hooks.clone();
+        let (runs, done) = self.ends();
+        let required = |index: &usize| {
+            hook::happened(recovery, runs[*index].on) && !hook::is_canceled(&configured, &runs, &done, *index)
+        };
+        let required: Vec<_> = (0..runs.len()).filter(required).collect();
+        let all = required.iter().all(|index| done[*index].is_some());
+        if all {
+            // Read the logs only after all runs have finished, so that reading them delays no other hook.
+            join_all(self.runs.iter_mut().map(|state| state.read_log(&self.context))).await;
+        }
+        let ran: Vec<_> = required.iter().map(|index| self.runs[*index].ran.clone()).collect();
+        let written = match &recovery.switchover {
+            _ if recorded => self.context.records.save_hook_runs(recovery, &ran).await,
+            // Write to the MysqlSwitchover only after all runs have finished. The switchover may be waiting for the
+            // next hook, which the write must not delay.
+            Some(request) if all => self.context.switchovers.save_hook_runs(request, &ran).await,
+            _ => Ok(()),
+        };
+        match written {
+            Ok(()) => all,
+            Err(JournalError::Unavailable(error)) => {
+                tracing::warn!(cluster = %self.context.key, recovery = recovery.record, %error, "failed to persist the results of hooks; retrying");
+                false
+            }
+            Err(_) => true,
+        }
+    }
+
+    /// Starts a poll for each run that is due and not in `polling`, in the order of the spec. The first poll of a run
+    /// creates its Job.
+    fn polls(&mut self, recovery: &Arc<Recovery>) -> Vec<BoxFuture<'static, (usize, RunState)>> {
+        let configured = self.context.desired.borrow().policy.hooks.clone();
+        let (all, done) = self.ends();
+        let polling = &mut self.polling;
+        let due = |(index, state): &(usize, &RunState)| {
+            state.ended().is_none() && hook::due(recovery, &configured, &all, &done, *index) && polling.insert(*index)
+        };
+        let poll = |(index, state): (usize, &RunState)| {
+            let (context, recovery) = (Arc::clone(&self.context), Arc::clone(recovery));
+            let (state, updated_at) = (state.clone(), self.updated_at);
+            async move { (index, state.poll(&context, &recovery, updated_at).await) }.boxed()
+        };
+        self.runs.iter().enumerate().filter(due).map(poll).collect()
+    }
+
+    /// Stores the result of a poll and publishes the updated outcomes.
+    fn store(&mut self, recovery: &Recovery, index: usize, mut state: RunState) {
+        if state.ended().is_none() && self.timed_out(recovery, &state.ran.run) {
+            state.fail(TIMED_OUT);
+        }
+        if state.ended().is_some() {
+            self.report(recovery, &state.ran);
+        }
+        if let Some(before) = self.runs.get_mut(index) {
+            if before.ran.job.is_none() && state.ran.job.is_some() {
+                self.created_at = Instant::now();
+            }
+            *before = state;
+        }
+        self.outcomes.send_replace(self.runs.iter().map(|state| state.ran.outcome.clone()).collect());
+    }
+
+    /// Checks whether a blocking hook has timed out, which counts as a veto.
+    fn timed_out(&self, recovery: &Recovery, run: &Run) -> bool {
+        let blocking_timeout = || super::blocking_timeout(&self.context.desired.borrow(), &recovery.hooks, run.on);
+        self.is_blocking(run) && self.begun.is_some_and(|begun| begun.elapsed() + REPORT_MARGIN >= blocking_timeout())
+    }
+
+    fn report(&self, recovery: &Recovery, ran: &HookRunState) {
+        let HookContext { shared, key, desired, .. } = &*self.context;
+        let result = match &ran.outcome {
+            Outcome::Failed(reason) => Err(reason.as_str()),
+            _ => Ok(ran.said.as_deref().unwrap_or_default()),
+        };
+        let fact = HookEnded { cluster: key, record: &recovery.record, run: &ran.run, job: ran.job.as_deref(), result };
+        fact.emit(&shared.metrics);
+        let uid = desired.borrow().uid.clone();
+        for event in fact.kubernetes() {
+            match recovery.record.as_str() {
+                "" => shared.events.cluster(key, &uid, &event),
+                record => shared.events.recovery(key, &uid, record, &event),
+            }
+        }
+    }
+}

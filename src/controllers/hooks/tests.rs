@@ -1,0 +1,313 @@
+//! Tests of the hook runner, including hooks whose Jobs an earlier leader may have created.
+
+use serde_json::{Value, json};
+use tokio::time::{advance, pause, resume, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::{
+    controllers::{
+        cluster::{status::tests as status, validate::tests::desired},
+        shared::JobSettings,
+    },
+    core::{
+        failover::recovery::{Phase, Recovery},
+        report::status::{AnalysisView, ClusterView},
+    },
+    engine::{clock::SystemClock, ports::Clock},
+    k8s::{jobs::pod::Setup, lease::Elector},
+    testing::{
+        api_server::{ApiServer, Fault, Verb},
+        record::recovery,
+        snapshot::addr,
+    },
+};
+
+/// 25 hours in milliseconds, which is longer than a finished Job is kept.
+const LONG_MS: u64 = 90_000_000;
+
+/// Hook runner of one cluster, in a process that is not the leader yet.
+struct Fixture {
+    server: ApiServer,
+    hooks: Hooks,
+    elector: Elector<SystemClock>,
+    view: watch::Sender<Option<ClusterView>>,
+}
+
+impl Fixture {
+    /// Creates the fixture with one hook, `ask`, which can veto a failover.
+    async fn new() -> Self {
+        Self::with_timeout("60s").await
+    }
+
+    /// Creates the fixture with the given timeout for the hook.
+    async fn with_timeout(timeout: &str) -> Self {
+        let server = ApiServer::new();
+        let client = server.client();
+        let (shared, elector) = Shared::standby(&client);
+        let setup = Setup {
+            image: "localhost/baton".to_owned(),
+            pull_policy: None,
+            pull_secrets: Vec::new(),
+            service_account: String::new(),
+            cpu: "100m".to_owned(),
+            memory: "64Mi".to_owned(),
+            memory_limit: "256Mi".to_owned(),
+            options: None,
+        };
+        let shared = Shared { jobs: Some(JobSettings { setup, tier: "Fast".to_owned() }), ..shared };
+        let on = ["OnFailureDetection", "PreFailover", "PostPrimaryFailover", "PostUnsuccessfulFailover"];
+        let ask = json!({ "name": "ask", "on": on, "failurePolicy": "Abort", "timeout": timeout,
+            "job": { "image": "localhost/tools" } });
+        let desired = desired(json!({ "servers": [{ "host": "p" }], "hooks": [ask] })).await.unwrap();
+        let key = desired.key.clone();
+        let (view, view_receiver) = watch::channel(None);
+        let context = HookContext {
+            shared,
+            records: Records::new(&client, key.clone()),
+            switchovers: Switchovers::new(&client, &key.namespace),
+            key,
+            desired: watch::channel(Arc::new(desired)).1,
+            view: view_receiver,
+        };
+        Self { server, hooks: Hooks::new(context), elector, view }
+    }
+
+    /// Makes this process the leader. Returns the fake API server and the hook runner.
+    fn lead(self) -> (ApiServer, Hooks) {
+        let spec = json!({ "holderIdentity": "", "leaseDurationSeconds": 1 });
+        let metadata = json!({ "name": "baton", "namespace": "default" });
+        let lease =
+            json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec });
+        self.server.put("leases", &lease);
+        tokio::spawn(self.elector.run(CancellationToken::new()));
+        (self.server, self.hooks)
+    }
+}
+
+/// Returns a failover that runs the hook on the given events.
+fn failover(on: &[Event]) -> Recovery {
+    let hooks = on.iter().map(|on| Run { hook: "ask".to_owned(), on: *on }).collect();
+    Recovery { hooks, ..recovery(7, "baton-0", &addr("p")) }
+}
+
+/// Waits for `count` requests for Jobs with this verb, and returns the Job name in the last one.
+async fn wait_for_calls(server: &ApiServer, verb: Verb, count: usize) -> String {
+    let found = async {
+        loop {
+            let calls = server.calls().into_iter().filter(|call| call.resource == "jobs" && call.verb == verb);
+            let names: Vec<_> = calls.map(|call| call.name).collect();
+            match names.last() {
+                Some(name) if names.len() >= count => return name.clone(),
+                _ => sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    timeout(Duration::from_secs(10), found).await.unwrap()
+}
+
+/// Marks a Job as complete.
+fn succeed(server: &ApiServer, name: &str) {
+    let mut job: Value = server.object("jobs", "default", name).unwrap();
+    job["status"] = json!({ "conditions": [{ "type": "Complete", "status": "True" }] });
+    server.put("jobs", &job);
+}
+
+fn uid(server: &ApiServer, job: &str) -> String {
+    server.object("jobs", "default", job).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned()
+}
+
+/// Adds a succeeded pod whose controller UID is `uid`, while the Job `job` still reports that it is active.
+fn end_pod(server: &ApiServer, job: &str, uid: &str, message: &str) {
+    let mut running: Value = server.object("jobs", "default", job).unwrap();
+    running["status"] = json!({ "active": 1 });
+    server.put("jobs", &running);
+    let ended = json!({ "terminated": { "exitCode": 0, "message": message } });
+    let container =
+        json!({ "name": "hook", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": ended });
+    let labels = json!({ "batch.kubernetes.io/job-name": job, "batch.kubernetes.io/controller-uid": uid });
+    server.put(
+        "pods",
+        &json!({ "apiVersion": "v1", "kind": "Pod",
+            "metadata": { "name": format!("{job}-1"), "namespace": "default", "labels": labels },
+            "status": { "phase": "Succeeded", "containerStatuses": [container] } }),
+    );
+}
+
+/// A hook's Job is deleted a day after it finishes, and must not be created again after that.
+#[tokio::test]
+async fn hook_is_not_rerun_if_the_failover_outlives_its_job() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let mut long = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
+    long.phase = Phase::Completing;
+    long.began_ms = Some(SystemClock::start().wall_ms() - LONG_MS);
+    // The new primary became writable just now.
+    long.timings.writable = Some(LONG_MS);
+    let mut outcomes = hooks.follow(&long.record, &long, None);
+    wait_for_calls(&server, Verb::Create, 1).await;
+    let gone =
+        Outcome::Failed("the hook's Job was deleted before its result was read; the hook is not run again".to_owned());
+    let expected = [gone, Outcome::Pending];
+    timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == expected)).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn jobs_for_simultaneous_events_are_created_concurrently() {
+    let (server, hooks) = Fixture::new().await.lead();
+    server.set_faults(|call| (call.resource == "jobs" && call.verb == Verb::Create).then_some(Fault::Hang));
+    hooks.recorded(&failover(&[Event::OnFailureDetection, Event::PreFailover]));
+    wait_for_calls(&server, Verb::Create, 1).await;
+    let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
+    assert!(both.is_ok(), "the second Job waited for the first");
+}
+
+#[tokio::test]
+async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
+    for hangs in [Verb::Create, Verb::Get] {
+        let (server, hooks) = Fixture::new().await.lead();
+        server.set_faults(move |call| (call.resource == "jobs" && call.verb == hangs).then_some(Fault::Hang));
+        let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
+        hooks.recorded(&failover);
+        wait_for_calls(&server, hangs, 1).await;
+        failover.phase = Phase::Writable;
+        hooks.recorded(&failover);
+        let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
+        assert!(both.is_ok(), "the second Job waited for a hanging {hangs:?}");
+    }
+}
+
+#[tokio::test]
+async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
+    hooks.recorded(&failover);
+    let other = wait_for_calls(&server, Verb::Create, 1).await;
+    server.set_faults(move |call| (call.verb == Verb::Get && call.name == other).then_some(Fault::Hang));
+    wait_for_calls(&server, Verb::Get, 1).await;
+    failover.phase = Phase::Writable;
+    let mut outcomes = hooks.follow(&failover.record, &failover, None);
+    let job = wait_for_calls(&server, Verb::Create, 2).await;
+    succeed(&server, &job);
+    let seen = outcomes.wait_for(|now| now.get(1) == Some(&Outcome::Succeeded));
+    assert!(
+        matches!(timeout(Duration::from_secs(1), seen).await, Ok(Ok(_))),
+        "the outcome waited for the poll of another hook"
+    );
+}
+
+#[tokio::test]
+async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
+    let (_server, hooks) = Fixture::with_timeout("1s").await.lead();
+    let began = Instant::now();
+    let refused = hooks.await_pre_failover(&failover(&[Event::PreFailover])).await;
+    assert_eq!(refused, Err("vetoed by hook ask: the hook did not finish within its timeout".to_owned()));
+    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+}
+
+/// The Job reports completion about a second after its pod, and a failover should not wait for that.
+#[tokio::test]
+async fn hook_succeeds_as_soon_as_its_pod_does() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let pending = failover(&[Event::PreFailover]);
+    hooks.recorded(&pending);
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    end_pod(&server, &job, &uid(&server, &job), "");
+    let result = timeout(Duration::from_secs(10), hooks.await_pre_failover(&pending)).await;
+    assert_eq!(result.unwrap(), Ok(()));
+}
+
+/// Otherwise any user who can create pods could approve a failover in place of the hook.
+#[tokio::test]
+async fn pod_not_owned_by_the_job_is_ignored() {
+    let (server, hooks) = Fixture::with_timeout("2s").await.lead();
+    let pending = failover(&[Event::PreFailover]);
+    hooks.recorded(&pending);
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    end_pod(&server, &job, "another", "");
+    assert_eq!(
+        hooks.await_pre_failover(&pending).await,
+        Err("vetoed by hook ask: the hook did not finish within its timeout".to_owned())
+    );
+}
+
+#[tokio::test]
+async fn new_leader_restarts_the_hook_timeout() {
+    let fixture = Fixture::new().await;
+    let pending = failover(&[Event::PreFailover]);
+    fixture.hooks.recorded(&pending);
+    // Another process is the leader for an hour.
+    pause();
+    advance(Duration::from_secs(3600)).await;
+    resume();
+    let (server, hooks) = fixture.lead();
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    succeed(&server, &job);
+    assert_eq!(hooks.await_pre_failover(&pending).await, Ok(()));
+}
+
+#[tokio::test]
+async fn hook_stays_pending_if_its_job_may_exist() {
+    let (server, hooks) = Fixture::new().await.lead();
+    server.set_faults(|call| match (call.resource.as_str(), call.verb) {
+        ("jobs", Verb::Create) => Some(Fault::Refuse(403)),
+        ("jobs", Verb::Get) => Some(Fault::Refuse(503)),
+        _ => None,
+    });
+    hooks.recorded(&failover(&[Event::PreFailover]));
+    // The run is still pending, so the Job is read again.
+    wait_for_calls(&server, Verb::Get, 2).await;
+}
+
+/// The Job has the same name each time, so the API server keeps one Job however often it is created.
+#[tokio::test]
+async fn blocked_failover_runs_the_detection_hook_once() {
+    let fixture = Fixture::new().await;
+    let view = fixture.view.clone();
+    let show = |code: Option<&str>| {
+        let held_back =
+            code.map(|code| AnalysisView { code: code.to_owned(), server: addr("p"), message: String::new() });
+        view.send_replace(Some(ClusterView { held_back, ..status::view() }));
+    };
+    let (server, hooks) = fixture.lead();
+    tokio::spawn(hooks.clone().run_detection_hooks());
+    show(Some("DeadPrimary"));
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    succeed(&server, &job);
+    show(Some("DeadPrimaryAndSomeReplicas"));
+    sleep(Duration::from_millis(300)).await;
+    show(None);
+    sleep(Duration::from_millis(50)).await;
+    hooks.observe(&Objects::default());
+    show(Some("DeadPrimary"));
+    assert_eq!(wait_for_calls(&server, Verb::Create, 2).await, job);
+}
+
+#[tokio::test]
+async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let stalled = json!({ "type": "Stalled", "status": "True", "reason": "Refused", "message": "",
+        "lastTransitionTime": jiff::Timestamp::now().to_string() });
+    let asked_for = server.put(
+        "mysqlswitchovers",
+        &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
+            "metadata": { "name": "tonight", "namespace": "default" }, "spec": { "clusterName": "shop" },
+            "status": { "phase": "Refused", "from": "p:3306", "message": "it lags", "conditions": [stalled] } }),
+    );
+    let switchovers = Arc::new(vec![serde_json::from_value(asked_for).unwrap()]);
+    hooks.observe(&Objects { switchovers, ..Objects::default() });
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    end_pod(&server, &job, &uid(&server, &job), "ticket 42 for hunter2\n");
+    succeed(&server, &job);
+    let recorded = async {
+        while server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"].is_null() {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(Duration::from_secs(10), recorded).await.unwrap();
+    let hook = server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"][0].clone();
+    assert_eq!(
+        (&hook["job"], &hook["message"]),
+        (&json!(job), &json!("ticket 42 for [redacted]")),
+        "the hook's output is stored with the password redacted"
+    );
+}

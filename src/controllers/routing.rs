@@ -1,0 +1,414 @@
+//! Maintains the routes that a failover does not wait for: the DNS name, proxies, Consul keys and the replica Service.
+//! Each route has its own task, so one that hangs does not delay the others.
+
+mod access;
+pub mod allowed;
+pub mod clients;
+pub mod external;
+pub(crate) mod ownership;
+pub mod services;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::TryFutureExt;
+use secrecy::ExposeSecret;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
+
+pub(crate) use self::access::RouteAccess;
+use super::tasks::{Task, next_round, send_if_changed, spawn};
+use crate::{
+    controllers::{
+        cluster::{status::Problem, validate::Desired},
+        routing::{
+            clients::{consul, dns, haproxy, proxysql},
+            external::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
+            ownership::{Destination, Slot},
+            services::{ServiceConfig, leftover, readers::Readers},
+        },
+        shared::Shared,
+    },
+    core::{
+        model::id::{ClusterKey, Epoch, ServerAddr},
+        report::{
+            reason::Reason,
+            status::{ClusterView, Writer},
+        },
+    },
+    k8s::secrets::{Loaded, SecretError},
+    telemetry::event::{Event, route::RouteChanged},
+};
+
+/// Timeout for one operation on a DNS server, a proxy or Consul.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Retry interval after a failed route update.
+const RETRY: Duration = Duration::from_secs(2);
+/// Timeout for updating the Kubernetes objects of one Service.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which a standby checks whether it has become the leader.
+const STANDBY_POLL: Duration = Duration::from_millis(500);
+
+/// Inputs of the route tasks, and of other tasks that only react to a cluster's spec and view.
+#[derive(Clone)]
+pub(crate) struct RouteContext {
+    pub(crate) shared: Shared,
+    pub(crate) key: ClusterKey,
+    pub(crate) desired: watch::Receiver<Arc<Desired>>,
+    pub(crate) view: watch::Receiver<Option<ClusterView>>,
+}
+
+/// Configured route, with the servers to which it should point.
+#[derive(Debug, Clone, PartialEq)]
+enum Route {
+    Dns { spec: DnsRoute, to: ServerAddr, epoch: Epoch },
+    Proxy { spec: HaProxyRoute, to: ServerAddr },
+    Hostgroups { spec: ProxySqlRoute, groups: Vec<proxysql::Group> },
+    Keys { spec: ConsulRoute, to: ServerAddr, epoch: Epoch },
+    Readers { spec: ServiceConfig, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+}
+
+impl Route {
+    /// The entries that the route changes in an external system, each with its target servers.
+    fn slots(&self) -> Vec<(Slot, BTreeSet<ServerAddr>)> {
+        match self {
+            Self::Dns { spec, to, .. } => vec![(Slot::dns(spec), [to.clone()].into())],
+            Self::Proxy { spec, to } => vec![(Slot::haproxy(spec), [to.clone()].into())],
+            Self::Hostgroups { spec, groups } => {
+                groups.iter().map(|group| (Slot::proxysql(spec, group.id), group.members.all())).collect()
+            }
+            Self::Keys { spec, to, .. } => vec![(Slot::consul(spec), [to.clone()].into())],
+            Self::Readers { .. } => Vec::new(),
+        }
+    }
+}
+
+/// Current problems, by route name.
+type Problems = BTreeMap<String, Problem>;
+
+/// Route tasks of one cluster.
+pub(crate) struct Routes {
+    problems: watch::Receiver<Problems>,
+    _tasks: [Task; 2],
+}
+
+impl Routes {
+    pub(crate) fn start(context: RouteContext) -> Self {
+        let (sender, problems) = watch::channel(Problems::new());
+        let cleanup = spawn(delete_leftovers(context.clone()));
+        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender)))] }
+    }
+
+    /// Returns the first problem, in order of route name.
+    pub(crate) fn problem(&self) -> Option<Problem> {
+        self.problems.borrow().values().next().cloned()
+    }
+}
+
+/// Deletes the leftover objects of Services that are no longer in the spec.
+async fn delete_leftovers(mut context: RouteContext) {
+    let mut done = None;
+    loop {
+        let desired = Arc::clone(&context.desired.borrow_and_update());
+        let specs: Vec<_> = desired.routing.iter().chain(&desired.routes.readers).cloned().collect();
+        let leads = context.shared.leads();
+        done = done.filter(|_| leads);
+        if leads && done.as_ref() != Some(&specs) {
+            let work =
+                Box::pin(leftover::remove(&context.shared.low_priority_client, &context.key, &desired.uid, &specs));
+            match timeout(SERVICE_TIMEOUT.min(context.shared.leadership_left()), work).await {
+                Ok(Ok(_)) => done = Some(specs),
+                Ok(Err(error)) => {
+                    tracing::warn!(cluster = %context.key, %error, "failed to delete the objects of a Service that is no longer in spec.routing; retrying")
+                }
+                Err(_) => {}
+            }
+        }
+        if !next_round(&mut context.desired, RETRY).await {
+            return;
+        }
+    }
+}
+
+/// Keeps one task running for each route in the spec, and passes it the current target servers.
+async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>) {
+    let mut controllers: BTreeMap<String, (watch::Sender<Route>, Task)> = BTreeMap::new();
+    loop {
+        let desired = Arc::clone(&context.desired.borrow_and_update());
+        let view = context.view.borrow_and_update().clone();
+        let configured = names(&desired);
+        controllers.retain(|name, _| configured.contains(name));
+        problems.send_if_modified(|problems| {
+            let before = problems.len();
+            problems.retain(|name, _| configured.contains(name));
+            problems.len() != before
+        });
+        let targets: Vec<_> = view.iter().flat_map(|view| routes(&desired, view)).collect();
+        if !context.shared.leads() {
+            // On a standby, drop the tasks of routes that have no current target. The leader may move those routes, so
+            // their last target could be stale by the time this process becomes the leader.
+            controllers.retain(|name, _| targets.iter().any(|(targets, _)| targets == name));
+        }
+        for (name, route) in targets {
+            if let Some((sender, _)) = controllers.get(&name) {
+                send_if_changed(sender, route);
+                continue;
+            }
+            let (sender, route) = watch::channel(route);
+            let controller = RouteController::new(context.clone(), name.clone(), Arc::clone(&problems));
+            controllers.insert(name, (sender, spawn(controller.run(route))));
+        }
+        tokio::select! {
+            changed = context.desired.changed() => if changed.is_err() { return },
+            changed = context.view.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+fn service_name(spec: &ServiceConfig) -> String {
+    format!("Service {}", spec.service)
+}
+
+fn proxy_name(name: &str) -> String {
+    format!("proxy {name}")
+}
+
+fn keys_name(spec: &ConsulRoute) -> String {
+    let datacenter = spec.datacenter.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
+    format!("key {}{datacenter}", spec.key)
+}
+
+/// Returns the names of the routes in the spec.
+fn names(desired: &Desired) -> BTreeSet<String> {
+    let specs = &desired.routes;
+    let dns = specs.dns.as_ref().map(|spec| spec.name.clone());
+    let service = specs.readers.as_ref().map(service_name);
+    let proxies = specs.proxies.iter().map(|spec| &spec.name).chain(specs.hostgroups.iter().map(|spec| &spec.name));
+    let keys = specs.keys.iter().map(keys_name);
+    proxies.map(|name| proxy_name(name)).chain(keys).chain(dns).chain(service).collect()
+}
+
+/// Returns each route with its target servers. While no primary is known to be writable, the routes for writes are
+/// omitted, which leaves them unchanged.
+fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
+    let specs = &desired.routes;
+    let mut routes = Vec::new();
+    if let Some(Writer { server: to, epoch, .. }) = view.writer.as_ref().filter(|writer| writer.sure) {
+        let dns =
+            |spec: &DnsRoute| (spec.name.clone(), Route::Dns { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+        let proxy = |spec: &HaProxyRoute| (proxy_name(&spec.name), Route::Proxy { spec: spec.clone(), to: to.clone() });
+        let keys =
+            |spec: &ConsulRoute| (keys_name(spec), Route::Keys { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+        routes.extend(specs.dns.iter().map(dns).chain(specs.proxies.iter().map(proxy)));
+        routes.extend(specs.keys.iter().map(keys));
+    }
+    routes.extend(specs.hostgroups.iter().filter_map(|spec| {
+        let groups = groups(spec, view);
+        (!groups.is_empty()).then(|| (proxy_name(&spec.name), Route::Hostgroups { spec: spec.clone(), groups }))
+    }));
+    routes.extend(specs.readers.as_ref().zip(view.readers.as_ref()).map(|(spec, readers)| {
+        let leaving = readers.iter().filter(|addr| desired.leaving.contains_key(*addr)).cloned().collect();
+        (service_name(spec), Route::Readers { spec: spec.clone(), to: readers.clone(), leaving })
+    }));
+    routes
+}
+
+/// Returns the desired members of each hostgroup. A hostgroup whose members are currently unknown is omitted, which
+/// leaves it unchanged.
+fn groups(spec: &ProxySqlRoute, view: &ClusterView) -> Vec<proxysql::Group> {
+    let writer = view.writer.as_ref().filter(|writer| writer.sure);
+    let writer = writer.map(|writer| (spec.writer, proxysql::Members::Primary(writer.server.clone())));
+    let readers = spec.reader.zip(view.readers.clone().map(proxysql::Members::Readers));
+    writer.into_iter().chain(readers).map(|(id, members)| proxysql::Group { id, members }).collect()
+}
+
+/// Task that maintains one route.
+struct RouteController {
+    context: RouteContext,
+    name: String,
+    problems: Arc<watch::Sender<Problems>>,
+    readers: Readers,
+    secret: RouteSecret,
+}
+
+impl RouteController {
+    fn new(context: RouteContext, name: String, problems: Arc<watch::Sender<Problems>>) -> Self {
+        let uid = context.desired.borrow().uid.clone();
+        let readers = Readers::new(&context.shared.client, context.key.clone(), &uid);
+        let secret = RouteSecret::new(&context.shared.client, &context.key.namespace);
+        Self { context, name, problems, readers, secret }
+    }
+
+    async fn run(mut self, mut route: watch::Receiver<Route>) {
+        loop {
+            let target = route.borrow_and_update().clone();
+            let pause = if self.context.shared.leads() {
+                let began = Instant::now();
+                let result = self.reconcile(&target).await;
+                let result = result.map_err(|found| Problem { message: self.secret.redact(&found.message), ..found });
+                self.report(&target, &result, began.elapsed());
+                if result.is_err() { RETRY } else { verify_interval(&target) }
+            } else {
+                self.set_problem(None);
+                STANDBY_POLL
+            };
+            if !next_round(&mut route, pause).await {
+                return;
+            }
+        }
+    }
+
+    /// Caps a timeout at the remaining guaranteed leadership time. The next leader may point the route elsewhere, and a
+    /// late update must not overwrite that.
+    fn within(&self, limit: Duration) -> Duration {
+        limit.min(self.context.shared.leadership_left())
+    }
+
+    /// Updates a route if the cluster may. Returns whether anything changed.
+    async fn reconcile(&mut self, route: &Route) -> Result<bool, Problem> {
+        let (access, key, slots) = (self.context.shared.routes.clone(), self.context.key.clone(), route.slots());
+        slots.iter().try_for_each(|(slot, _)| access.check_allowed(&key, slot))?;
+        let changed = Box::pin(self.update(route, &access, &key)).await?;
+        for (slot, servers) in slots {
+            access.routed(&key, &slot, servers);
+        }
+        Ok(changed)
+    }
+
+    async fn update(&mut self, route: &Route, access: &RouteAccess, cluster: &ClusterKey) -> Result<bool, Problem> {
+        match route {
+            Route::Dns { spec, to, epoch } => {
+                let key = match &spec.secret {
+                    Some(name) => Some(self.secret(name, zone_key).await?),
+                    None => None,
+                };
+                let DnsRoute { server, zone, name, ttl_s, .. } = spec.clone();
+                let place = dns::DnsRoute { server, zone, name, ttl_s, key };
+                let failed = |error: dns::DnsError| problem("DnsNotUpdated", &error);
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
+                let current = current.map_ok(|hosts| hosts.into_iter().map(|host| (host, None)).collect());
+                access.check_free(cluster, &Slot::dns(spec), current).await?;
+                place.point_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+            }
+            Route::Proxy { spec, to } => {
+                let place = haproxy::BackendServer { address: spec.address.clone(), server: spec.server.clone() };
+                let failed = |error: haproxy::HaProxyError| problem("ProxyNotUpdated", &error);
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
+                let current = current.map_ok(|at| at.iter().map(|(ip, port)| (ip.to_string(), Some(*port))).collect());
+                access.check_free(cluster, &Slot::haproxy(spec), current).await?;
+                place.point_to(to, self.within(CALL_TIMEOUT)).await.map_err(failed)
+            }
+            Route::Hostgroups { spec, groups } => {
+                let place = |loaded: &Loaded| {
+                    let (user, password) = (loaded.text("username")?, loaded.text("password")?);
+                    let user = user.expose_secret().to_owned();
+                    Ok(proxysql::AdminInterface { address: spec.address.clone(), user, password })
+                };
+                let place = self.secret(&spec.secret, place).await?;
+                let failed = |error: proxysql::ProxySqlError| problem("ProxyNotUpdated", &error);
+                for group in groups {
+                    let current =
+                        place.current(group.id, self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
+                    access.check_free(cluster, &Slot::proxysql(spec, group.id), current).await?;
+                }
+                place.point_to(groups, self.within(CALL_TIMEOUT)).await.map_err(failed)
+            }
+            Route::Keys { spec, to, epoch } => {
+                let parts = |loaded: &Loaded| Ok((loaded.text_opt("token")?, loaded.bytes("ca.crt").ok()));
+                let (token, ca) = match &spec.secret {
+                    Some(name) => self.secret(name, parts).await?,
+                    None => (None, None),
+                };
+                let ConsulRoute { url, key, datacenter, .. } = spec.clone();
+                let place = consul::ConsulKeys { url, datacenter, key, token, ca };
+                let failed = |error: consul::ConsulError| problem("KeysNotUpdated", &error);
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
+                access.check_free(cluster, &Slot::consul(spec), current).await?;
+                place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+            }
+            Route::Readers { spec, to, leaving } => {
+                match timeout(self.within(SERVICE_TIMEOUT), self.readers.route_to(spec, to, leaving)).await {
+                    Ok(result) => result.map_err(|error| problem(error.category(), &error)),
+                    Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
+                }
+            }
+        }
+    }
+
+    /// Reads a Secret and extracts a value from it with `of`.
+    async fn secret<T>(&mut self, name: &str, of: impl Fn(&Loaded) -> Result<T, SecretError>) -> Result<T, Problem> {
+        let read = self.secret.read(name).await.and_then(|loaded| of(&loaded));
+        read.map_err(|error| problem(error.category(), &error))
+    }
+
+    /// Sets or clears the problem of this route. Returns whether it changed.
+    fn set_problem(&self, problem: Option<&Problem>) -> bool {
+        self.problems.send_if_modified(|problems| {
+            let before = match problem {
+                Some(problem) => problems.insert(self.name.clone(), problem.clone()),
+                None => problems.remove(&self.name),
+            };
+            before.as_ref() != problem
+        })
+    }
+
+    fn report(&self, route: &Route, result: &Result<bool, Problem>, took: Duration) {
+        let to = match route {
+            Route::Dns { to, .. } => to.host().to_owned(),
+            Route::Proxy { to, .. } | Route::Keys { to, .. } => to.to_string(),
+            Route::Hostgroups { groups, .. } => {
+                let texts: Vec<_> =
+                    groups.iter().map(|group| format!("{}: {}", group.id, joined(&group.members.all()))).collect();
+                texts.join("; ")
+            }
+            Route::Readers { to, .. } => joined(to),
+        };
+        let changed = self.set_problem(result.as_ref().err());
+        if !changed && *result != Ok(true) {
+            return;
+        }
+        let RouteContext { shared, key, desired, .. } = &self.context;
+        let result = result.as_ref().map(drop).map_err(|problem| problem.message.as_str());
+        let fact = RouteChanged { cluster: key, route: &self.name, to: &to, took, result };
+        fact.emit(&shared.metrics);
+        let uid = desired.borrow().uid.clone();
+        for event in fact.kubernetes() {
+            shared.events.cluster(key, &uid, &event);
+        }
+    }
+}
+
+fn destinations(servers: impl IntoIterator<Item = ServerAddr>) -> Vec<Destination> {
+    servers.into_iter().map(|server| (server.host().to_owned(), Some(server.port()))).collect()
+}
+
+fn joined(servers: &BTreeSet<ServerAddr>) -> String {
+    servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
+    let text = |key| loaded.text(key).map(|text| text.expose_secret().to_owned());
+    Ok(dns::Key { name: text("name")?, algorithm: text("algorithm")?, secret: loaded.text("secret")? })
+}
+
+/// Returns the interval at which a correct route is verified again. An administrator may change the route, and a
+/// restarted proxy loses its runtime changes.
+fn verify_interval(route: &Route) -> Duration {
+    match route {
+        Route::Proxy { .. } | Route::Hostgroups { .. } => Duration::from_secs(2),
+        Route::Dns { .. } | Route::Keys { .. } => Duration::from_secs(15),
+        Route::Readers { .. } => Duration::from_secs(30),
+    }
+}
+
+fn problem(category: &str, error: &impl ToString) -> Problem {
+    Problem { category: category.to_owned(), message: error.to_string() }
+}
+
+#[cfg(test)]
+mod tests;

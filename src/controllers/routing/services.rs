@@ -1,0 +1,340 @@
+//! Routes write traffic through a Service without a selector. Its only endpoint is the writable primary, or it has no
+//! endpoint (I9). Changing the endpoint takes one API write.
+//!
+//! The Service is created in advance ([`Routing::ensure`]), so a failover only patches the EndpointSlice
+//! ([`Routing::publish`]). An object that is already correct is not written again (I12). A Service with the requested
+//! name that Baton does not own is never modified.
+
+pub mod leftover;
+pub mod objects;
+pub mod readers;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use crate::controllers::routing::external as outside;
+
+use std::{
+    collections::BTreeSet,
+    sync::{MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
+use kube::{Api, Client, ResourceExt};
+use tokio::sync::Mutex;
+
+use crate::{
+    core::{
+        model::id::{ClusterKey, ServerAddr},
+        report::reason::Reason,
+    },
+    k8s::{
+        apply::apply,
+        deadline::{CallError, within},
+    },
+};
+use objects::{Family, claim, endpoint_of, owned_by_uid, service, slice, slice_name};
+
+/// Deadline for each API call. It is short, because routing is on the failover path.
+const BUDGET: Duration = Duration::from_secs(2);
+
+/// Reasons why a Service cannot be pointed to its servers.
+#[derive(Debug, thiserror::Error)]
+pub enum RoutingError {
+    /// A call to the API server failed.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// A Service with this name exists, and this cluster does not own it or it has a selector.
+    #[error(
+        "Baton cannot manage Service {service}, which {reason}; delete the Service or change its name in spec.routing"
+    )]
+    Foreign {
+        /// Name of the Service.
+        service: String,
+        /// Evidence that the Service is not Baton's: its owner or its selector, as in "has a selector".
+        reason: String,
+    },
+    /// The server is addressed by host name, but an EndpointSlice needs an IP address.
+    #[error(
+        "cannot add {0} to a Service, because endpoints must be IP addresses; list the server by IP in spec.servers"
+    )]
+    NotAnAddress(ServerAddr),
+}
+
+impl RoutingError {
+    /// Returns the CamelCase reason for conditions, Events and metrics.
+    #[must_use]
+    pub fn category(&self) -> &'static str {
+        match self {
+            Self::Call(_) => Reason::ApiUnavailable.name(),
+            Self::Foreign { .. } => "ServiceNotOurs",
+            Self::NotAnAddress(_) => "RoutingUnavailable",
+        }
+    }
+}
+
+/// Role of the servers to which a Service points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServiceRole {
+    /// The writable primary.
+    Primary,
+    /// The replicas that receive read traffic.
+    Replica,
+}
+
+/// A Service that a cluster's spec requests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceConfig {
+    /// Name of the Service.
+    pub service: String,
+    /// Port of the Service.
+    pub port: u16,
+    /// Role of the servers behind the Service.
+    pub part: ServiceRole,
+}
+
+/// The primary Service of one cluster.
+#[derive(Debug)]
+pub struct Routing {
+    services: Api<Service>,
+    slices: Api<EndpointSlice>,
+    key: ClusterKey,
+    uid: String,
+    config: ServiceConfig,
+    /// Servers whose pods are being deleted.
+    leaving: std::sync::Mutex<BTreeSet<ServerAddr>>,
+    /// Cached state of the Service and its EndpointSlices, as last read or written.
+    published: Mutex<Published>,
+}
+
+/// Cached state of the primary Service and of its EndpointSlice for each address family.
+#[derive(Debug, Default)]
+struct Published {
+    /// The Service has been read, and is either missing or owned by this cluster.
+    service_checked: bool,
+    ipv4: SliceState,
+    ipv6: SliceState,
+}
+
+/// Cached state of one EndpointSlice.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+enum SliceState {
+    /// The slice has not been read, has unexpected content, or the result of the last write is unknown.
+    #[default]
+    Unknown,
+    /// The slice does not exist.
+    Absent,
+    /// The slice points to this server, or to none. The flag says whether the endpoint is marked as terminating.
+    PointsTo(Option<ServerAddr>, bool),
+}
+
+impl Published {
+    fn of(&mut self, family: Family) -> &mut SliceState {
+        match family {
+            Family::Ipv4 => &mut self.ipv4,
+            Family::Ipv6 => &mut self.ipv6,
+        }
+    }
+}
+
+impl Routing {
+    /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
+    #[must_use]
+    pub fn new(client: &Client, key: ClusterKey, uid: &str, config: ServiceConfig) -> Self {
+        let services = Api::namespaced(client.clone(), &key.namespace);
+        let slices = Api::namespaced(client.clone(), &key.namespace);
+        Self {
+            services,
+            slices,
+            key,
+            uid: uid.to_owned(),
+            config,
+            leaving: std::sync::Mutex::default(),
+            published: Mutex::default(),
+        }
+    }
+
+    /// Replaces the set of servers whose pods are being deleted. The next [`Self::publish`] marks such a server's
+    /// endpoint as terminating.
+    pub fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
+        *self.leaving() = servers.into_iter().collect();
+    }
+
+    fn leaving(&self) -> MutexGuard<'_, BTreeSet<ServerAddr>> {
+        self.leaving.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn slice(&self, family: Family, primary: Option<&ServerAddr>, leaving: bool) -> EndpointSlice {
+        slice(&self.key, &self.uid, &self.config, family, primary, leaving)
+    }
+
+    fn is_terminating(&self, primary: Option<&ServerAddr>) -> bool {
+        primary.is_some_and(|primary| self.leaving().contains(primary))
+    }
+
+    /// Returns the Service settings with which this router was created.
+    #[must_use]
+    pub fn config(&self) -> &ServiceConfig {
+        &self.config
+    }
+
+    /// Creates or updates the Service if needed, and refreshes the cached state of its EndpointSlices.
+    ///
+    /// # Errors
+    /// [`RoutingError`]. A Service that Baton does not own is left unchanged.
+    pub async fn ensure(&self) -> Result<(), RoutingError> {
+        let mut published = self.published.lock().await;
+        published.service_checked = false;
+        ensure(&self.services, &self.key, &self.uid, &self.config).await?;
+        published.service_checked = true;
+        for family in [Family::Ipv4, Family::Ipv6] {
+            *published.of(family) = self.read(family).await?;
+        }
+        Ok(())
+    }
+
+    /// Discards the cached state, because another process may have changed the EndpointSlices.
+    pub async fn forget(&self) {
+        *self.published.lock().await = Published::default();
+    }
+
+    async fn read(&self, family: Family) -> Result<SliceState, RoutingError> {
+        let name = slice_name(&self.config.service, family);
+        let found = within(BUDGET, "read the EndpointSlice", self.slices.get_opt(&name)).await?;
+        Ok(match found {
+            None => SliceState::Absent,
+            // A slice left by a deleted cluster of the same name is about to be garbage-collected, so it must be
+            // rewritten.
+            Some(found) if !owned_by_uid(&found, &self.uid) => SliceState::Unknown,
+            Some(found) => {
+                let target = endpoint_of(&found).map(|to| (self.is_terminating(to.as_ref()), to));
+                let target = target.filter(|(leaving, to)| same(&found, &self.slice(family, to.as_ref(), *leaving)));
+                target.map_or(SliceState::Unknown, |(leaving, to)| SliceState::PointsTo(to, leaving))
+            }
+        })
+    }
+
+    /// Points the Service to `primary`, or removes its endpoint for `None`. Writes nothing if the slices are already
+    /// correct.
+    ///
+    /// # Errors
+    /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the endpoint has been removed.
+    pub async fn publish(&self, primary: Option<&ServerAddr>) -> Result<(), RoutingError> {
+        self.publish_if(primary, || true).await.map(|_| ())
+    }
+
+    /// Publishes `primary` only if `is_current` returns true after this call has acquired the lock. A failover may have made
+    /// the request obsolete while it waited. Returns whether it published.
+    ///
+    /// # Errors
+    /// As [`Self::publish`].
+    pub async fn publish_if(
+        &self,
+        primary: Option<&ServerAddr>,
+        is_current: impl Fn() -> bool + Send,
+    ) -> Result<bool, RoutingError> {
+        let target_family =
+            primary.map(|addr| Family::of(addr).ok_or_else(|| RoutingError::NotAnAddress(addr.clone())));
+        let (target_family, refused) = match target_family.transpose() {
+            Ok(target_family) => (target_family, None),
+            Err(error) => (None, Some(error)),
+        };
+        let mut published = self.published.lock().await;
+        if !is_current() {
+            return Ok(false);
+        }
+        if !published.service_checked {
+            // Check ownership first: the slice would otherwise add the primary as an endpoint of an unrelated Service.
+            differs(&self.services, &self.key, &self.uid, &self.config).await?;
+            published.service_checked = true;
+        }
+        // Clear the other address family first, so that the two slices never point to two different servers.
+        for family in [Family::Ipv4, Family::Ipv6].into_iter().filter(|family| target_family != Some(*family)) {
+            self.write(&mut published, family, None).await?;
+        }
+        if let Some(family) = target_family {
+            self.write(&mut published, family, primary).await?;
+        }
+        refused.map_or(Ok(true), Err)
+    }
+
+    async fn write(
+        &self,
+        published: &mut Published,
+        family: Family,
+        primary: Option<&ServerAddr>,
+    ) -> Result<(), RoutingError> {
+        let (state, leaving) = (published.of(family), self.is_terminating(primary));
+        if *state == SliceState::Unknown && primary.is_none() {
+            *state = self.read(family).await?;
+        }
+        let settled = match state {
+            SliceState::Unknown => false,
+            SliceState::Absent => primary.is_none(),
+            SliceState::PointsTo(to, terminating) => to.as_ref() == primary && *terminating == leaving,
+        };
+        if settled {
+            return Ok(());
+        }
+        *state = SliceState::Unknown;
+        let wanted = self.slice(family, primary, leaving);
+        let params = kube::api::PatchParams::apply(crate::api::FIELD_MANAGER).force();
+        let name = wanted.name_any();
+        let patch = kube::api::Patch::Apply(&wanted);
+        within(BUDGET, "apply the EndpointSlice", self.slices.patch(&name, &params, &patch)).await?;
+        *published.of(family) = SliceState::PointsTo(primary.cloned(), leaving);
+        Ok(())
+    }
+
+    /// Removes the endpoint of the Service, so that clients reach no server through it.
+    ///
+    /// # Errors
+    /// As [`Self::publish`].
+    pub async fn withdraw(&self) -> Result<(), RoutingError> {
+        self.publish(None).await
+    }
+}
+
+/// Checks whether a slice has the desired endpoints and labels. Another writer may have changed an endpoint's
+/// readiness, or the label that links the slice to its Service.
+fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
+    let endpoints = |slice: &EndpointSlice| slice.endpoints.clone().unwrap_or_default();
+    endpoints(found) == endpoints(wanted)
+        && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
+}
+
+/// Creates the Service if it is missing, and updates it if it differs.
+async fn ensure(
+    services: &Api<Service>,
+    key: &ClusterKey,
+    uid: &str,
+    config: &ServiceConfig,
+) -> Result<(), RoutingError> {
+    if differs(services, key, uid, config).await? {
+        apply(services, &config.service, "apply the Service", &service(key, uid, config)).await?;
+    }
+    Ok(())
+}
+
+/// Checks whether the Service is missing or differs from the desired one. Fails if Baton does not own it.
+async fn differs(
+    services: &Api<Service>,
+    key: &ClusterKey,
+    uid: &str,
+    config: &ServiceConfig,
+) -> Result<bool, RoutingError> {
+    let name = &config.service;
+    let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;
+    match claim(found.as_ref(), uid, &service(key, uid, config)) {
+        objects::Claim::Foreign(reason) => Err(RoutingError::Foreign { service: name.clone(), reason }),
+        objects::Claim::Missing | objects::Claim::Differs => Ok(true),
+        objects::Claim::AsWanted => Ok(false),
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ServiceConfig as Wish, ServiceRole as Part};
+
+#[cfg(test)]
+mod tests;

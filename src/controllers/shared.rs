@@ -1,0 +1,117 @@
+//! State and clients that all controllers of the operator share, and the leadership check that precedes their writes.
+
+use std::{sync::Arc, time::Duration};
+
+use kube::Client;
+use tokio::{sync::watch, time::sleep};
+
+use super::{cluster::ports::Shutdown, failover::traces::Traces, routing::RouteAccess};
+use crate::{
+    controllers::cluster::{
+        ownership::{Owners, Ownership},
+        registry::ClusterRegistry,
+        status_writer::WritePermits,
+    },
+    core::model::time::Mono,
+    engine::{
+        clock::SystemClock,
+        ports::{Clock, Leadership},
+        recovery_limiter::RecoveryLimiter,
+    },
+    k8s::{events::Events, jobs::pod::Setup, lease::Leader},
+    telemetry::metrics::Metrics,
+};
+
+/// Polling interval of [`Shared::wait_until_leads`]. Leadership can end by the clock alone, without a notification.
+const LEADERSHIP_POLL: Duration = Duration::from_secs(1);
+
+/// Configuration of the Jobs that the operator creates.
+#[derive(Debug, Clone)]
+pub struct JobSettings {
+    /// Image, resources and other settings of the Job pods.
+    pub setup: Setup,
+    /// Value of `--lease-tier` for failover Jobs. It determines how soon the operator takes over from a dead Job.
+    pub tier: String,
+}
+
+/// State and clients shared by the supervisors of all clusters.
+#[derive(Clone)]
+pub(crate) struct Shared {
+    pub(crate) client: Client,
+    /// Low-priority API client, for requests that no failover waits for, such as status updates.
+    pub(crate) low_priority_client: Client,
+    pub(crate) status_writes: WritePermits,
+    pub(crate) clock: SystemClock,
+    pub(crate) leader: Leader,
+    pub(crate) identity: String,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) events: Events,
+    pub(crate) jobs: Option<JobSettings>,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) limiter: RecoveryLimiter,
+    pub(crate) registry: ClusterRegistry,
+    pub(crate) traces: Traces,
+    pub(crate) owners: Owners,
+    pub(crate) routes: RouteAccess,
+    /// Set for the tasks that act on the servers of one cluster. They lead only while that cluster owns its topology.
+    pub(crate) ownership: Option<watch::Receiver<Ownership>>,
+}
+
+impl Leadership for Shared {
+    fn leader_until(&self) -> Option<Mono> {
+        let owns = self.ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner);
+        self.leader.leader_until().filter(|_| owns)
+    }
+}
+
+impl Shared {
+    /// Checks whether this process is the leader now.
+    pub(crate) fn leads(&self) -> bool {
+        !self.leadership_left().is_zero()
+    }
+
+    /// Returns how much longer this process is guaranteed to be the leader. Zero on a standby.
+    pub(crate) fn leadership_left(&self) -> Duration {
+        let until = self.leader_until();
+        Duration::from_millis(until.map_or(0, |until| until.since_ms(self.clock.now())))
+    }
+
+    /// Waits until [`Self::leads`] returns `expected`.
+    pub(crate) async fn wait_until_leads(&self, expected: bool) {
+        while self.leads() != expected {
+            sleep(LEADERSHIP_POLL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+impl Shared {
+    /// Returns the state of the standby `baton-0`, and the elector that can make it the leader.
+    pub(crate) fn standby(client: &Client) -> (Self, crate::k8s::lease::Elector<SystemClock>) {
+        use crate::{core::election::Timing, k8s::lease};
+
+        let (clock, identity) = (SystemClock::start(), "baton-0".to_owned());
+        let (namespace, name) = ("default".to_owned(), "baton".to_owned());
+        let settings = lease::Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
+        let (elector, leader) = lease::Elector::new(client.clone(), settings, Arc::new(clock.clone()));
+        let shared = Self {
+            client: client.clone(),
+            low_priority_client: client.clone(),
+            status_writes: WritePermits::default(),
+            clock,
+            leader,
+            events: Events::new(client, &identity).0,
+            identity,
+            metrics: Arc::new(Metrics::new("0").unwrap()),
+            jobs: None,
+            shutdown: Shutdown::default(),
+            limiter: RecoveryLimiter::default(),
+            registry: ClusterRegistry::default(),
+            traces: Traces::default(),
+            owners: Owners::default(),
+            routes: RouteAccess::default(),
+            ownership: None,
+        };
+        (shared, elector)
+    }
+}

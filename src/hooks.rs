@@ -1,4 +1,0 @@
-//! Built-in hooks, which `baton hook` runs in a separate Job.
-
-pub mod fill;
-pub mod http;

@@ -1,0 +1,302 @@
+//! The page of one cluster: its problems, what would happen if the primary failed, its replication topology and its
+//! history.
+
+use askama::Template;
+use jiff::Timestamp;
+
+use super::{
+    Cluster, Page, PageData, Part, audit,
+    operations::{Offer, offers},
+    state::{Level, State, running_recovery},
+    text::{self, Numbers, to_html},
+};
+use crate::{
+    api::{
+        MysqlCluster, MysqlClusterStatus, MysqlOperation,
+        mysql_cluster::{AnalysisStatus, ServerStatus},
+    },
+    core::{failover::recovery::CandidateRecord, model::id::ServerAddr},
+    render::{
+        cluster::{self, Restriction, Verdict},
+        history::{self, Entry},
+        pods::PodNames,
+        record, times, tree,
+    },
+};
+
+/// Number of history entries on this page. Older entries are on the history page.
+const PAST_MAX: usize = 25;
+
+#[derive(Template)]
+#[template(path = "cluster.html")]
+struct Head<'a> {
+    cluster: &'a Cluster,
+    state: State,
+    since: String,
+    /// Name of the running recovery, if any.
+    recovery: Option<&'a str>,
+    status: &'a MysqlClusterStatus,
+    paused: bool,
+    pods: &'a PodNames,
+}
+
+/// One problem (analysis), prepared for display.
+pub(super) struct Problem<'a> {
+    pub(super) analysis: &'a AnalysisStatus,
+    /// Label of the affected server, or empty.
+    pub(super) server: String,
+    pub(super) message: String,
+    pub(super) level: Level,
+    pub(super) since: String,
+    pub(super) advice: String,
+}
+
+#[derive(Template)]
+#[template(path = "wrong.html")]
+struct Problems<'a> {
+    problems: Vec<Problem<'a>>,
+    quarantined: Vec<Quarantined<'a>>,
+}
+
+/// A quarantined server.
+struct Quarantined<'a> {
+    why: String,
+    /// Progress of exporting the server's errant transactions and of rebuilding the server.
+    progress: Vec<String>,
+    instructions: &'a [String],
+}
+
+#[derive(Template)]
+#[template(path = "verdict.html")]
+struct Failover<'a> {
+    verdict: Option<Verdict>,
+    restrictions: Vec<RestrictionItem>,
+    candidates: &'a [CandidateRecord],
+    /// Whether something prevents an automatic failover from starting.
+    blocked: bool,
+    pods: &'a PodNames,
+}
+
+impl Failover<'_> {
+    fn predicted(&self, candidate: &CandidateRecord) -> &'static str {
+        record::predicted(candidate, self.blocked)
+    }
+}
+
+/// A condition that blocks automatic actions.
+struct RestrictionItem {
+    /// One sentence, as HTML. It includes the command that clears the condition, because buttons need JavaScript.
+    line: String,
+    /// Recovery to acknowledge, if that clears the condition.
+    record: Option<String>,
+}
+
+/// A server and its position in the topology tree.
+struct Server<'a> {
+    node: tree::Node<'a>,
+    numbers: Numbers,
+    notes: String,
+    primary: bool,
+    in_maintenance: bool,
+    offers: Vec<&'static Offer>,
+}
+
+#[derive(Template)]
+#[template(path = "servers.html")]
+struct Servers<'a> {
+    servers: Vec<Server<'a>>,
+    pods: &'a PodNames,
+}
+
+/// A status condition of the `MysqlCluster`.
+struct Condition<'a> {
+    kind: &'a str,
+    status: &'a str,
+    reason: &'a str,
+    since: String,
+    message: String,
+}
+
+#[derive(Template)]
+#[template(path = "conditions.html")]
+struct Conditions<'a> {
+    conditions: Vec<Condition<'a>>,
+}
+
+/// Template for the history table.
+#[derive(Template)]
+#[template(path = "past.html")]
+pub(super) struct HistoryTable<'a> {
+    /// History entries, each with its cluster.
+    pub(super) entries: Vec<(&'a Cluster, Entry)>,
+    pub(super) now: Timestamp,
+    /// On the history page, the cluster filter, which is empty for all clusters. `None` on a cluster's page.
+    pub(super) all: Option<&'a str>,
+    /// HTML link to older entries.
+    pub(super) older: String,
+}
+
+impl HistoryTable<'_> {
+    fn age(&self, entry: &Entry) -> String {
+        text::ago(entry.began, self.now)
+    }
+
+    fn took(entry: &Entry) -> String {
+        entry.block_ms.map(times::took).unwrap_or_default()
+    }
+}
+
+pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
+    let (now, pods) = (data.now, &found.pod_names());
+    let nothing = MysqlClusterStatus::default();
+    let status = found.object.status.as_ref().unwrap_or(&nothing);
+    let state = State::of(found);
+    let title = format!("{} {}", state.level.mark(), found.key.name);
+    let recovery = running_recovery(found).and_then(|record| record.metadata.name.as_deref());
+    let head = Head {
+        cluster: found,
+        since: text::ago(state.since, now),
+        state,
+        recovery,
+        status,
+        paused: found.object.spec.paused,
+        pods,
+    };
+    let entries = entries(found, data);
+    let older = text::older("../../history", &found.key.to_string(), PAST_MAX, entries.len());
+    let entries = entries.into_iter().take(PAST_MAX).map(|entry| (found, entry)).collect();
+    let past = HistoryTable { entries, now, all: None, older };
+    let parts = vec![
+        Part::new("head", &head),
+        Part::new("wrong", &problem_section(status, pods, now)),
+        Part::new("failover", &failover(found, pods, now)),
+        Part::new("servers", &servers(found, status, pods)),
+        Part::new("past", &past),
+        audit::changes(found),
+        Part::new("conditions", &conditions(status, pods, now)),
+    ];
+    Page { title, parts, rows: Vec::new() }
+}
+
+/// Returns the failovers, switchovers and operations of a cluster, newest first.
+pub(super) fn entries(found: &Cluster, data: &PageData) -> Vec<Entry> {
+    let mut entries = history::named_entries(&found.records, &found.switchovers, &found.pod_names());
+    entries.extend(data.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.began));
+    entries
+}
+
+/// Converts an operation to a history entry. The requester follows the reason in parentheses, as for a forced failover.
+fn operation(object: &MysqlOperation) -> Entry {
+    let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
+    let below = spec.source.as_ref().map(|source| format!(" to source {source}")).unwrap_or_default();
+    let why = status.message.or_else(|| spec.reason.clone());
+    Entry {
+        name: format!("myo/{}", object.metadata.name.as_deref().unwrap_or_default()),
+        recorded: false,
+        began: object.metadata.creation_timestamp.as_ref().map(|created| created.0),
+        cause: format!("{:?} on {}{below}", spec.action, spec.server),
+        from: String::new(),
+        to: String::new(),
+        block_ms: None,
+        lost: String::new(),
+        outcome: status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}")),
+        noted: String::new(),
+        reason: String::new(),
+        message: match (why, &spec.requested_by) {
+            (Some(why), Some(who)) => format!("{why} ({who})"),
+            (why, who) => why.or_else(|| who.clone()).unwrap_or_default(),
+        },
+    }
+}
+
+/// Prepares analyses for display, each with advice on what to do.
+pub(super) fn problems<'a>(analyses: &'a [AnalysisStatus], pods: &PodNames, now: Timestamp) -> Vec<Problem<'a>> {
+    analyses.iter().map(|analysis| Problem::of(analysis, pods, now)).collect()
+}
+
+impl<'a> Problem<'a> {
+    fn of(analysis: &'a AnalysisStatus, pods: &PodNames, now: Timestamp) -> Self {
+        let (server, message) =
+            (pods.label(analysis.server.as_deref().unwrap_or_default()), pods.in_text(&analysis.message));
+        let since = times::age(analysis.since.0, now);
+        Self {
+            analysis,
+            server,
+            message,
+            level: Level::of(&analysis.code),
+            since,
+            advice: to_html(cluster::advice(&analysis.code)),
+        }
+    }
+}
+
+fn problem_section<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Problems<'a> {
+    let kept = status.quarantined.iter().map(|one| {
+        let exporting = one
+            .export
+            .as_ref()
+            .map(|export| format!("Export of the errant transactions: {:?}, {}", export.state, export.place));
+        let rebuilding = one.rebuild.as_ref().map(|rebuild| {
+            let message =
+                rebuild.message.as_ref().map(|message| format!(": {}", pods.in_text(message))).unwrap_or_default();
+            format!("Rebuild by clone: {:?}{message}", rebuild.state)
+        });
+        let progress = exporting.into_iter().chain(rebuilding).collect();
+        Quarantined { why: pods.in_text(cluster::quarantine_reason(one)), progress, instructions: &one.instructions }
+    });
+    Problems { problems: problems(&status.analyses, pods, now), quarantined: kept.collect() }
+}
+
+/// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
+/// the `MysqlRegistration`.
+pub(super) fn restrictions(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restriction> {
+    let mut object = MysqlCluster::clone(&found.object);
+    object.spec.paused = paused;
+    object.spec.maintenance.extend(found.registered.rests());
+    cluster::restrictions(&object, &found.records, now)
+}
+
+fn failover<'a>(found: &'a Cluster, pods: &'a PodNames, now: Timestamp) -> Failover<'a> {
+    let view = found.picture.as_ref().and_then(|picture| picture.view.as_ref());
+    let restriction = |Restriction { text, record }| RestrictionItem { line: to_html(&pods.in_text(text)), record };
+    Failover {
+        verdict: cluster::verdict(&found.object),
+        restrictions: restrictions(found, found.object.spec.paused, now).into_iter().map(restriction).collect(),
+        candidates: view.map_or(&[], |view| &view.readiness.candidates),
+        blocked: cluster::is_blocked(&found.object),
+        pods,
+    }
+}
+
+fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus, pods: &'a PodNames) -> Servers<'a> {
+    let in_maintenance = |address: &str| {
+        let policy = found.picture.as_ref().map(|picture| &picture.policy);
+        policy.is_some_and(|policy| policy.maintenance.iter().any(|addr| addr.to_string() == address))
+    };
+    let offered = |server: &ServerStatus| {
+        let addr = server.address.parse::<ServerAddr>().ok();
+        let state = found.picture.as_ref().zip(addr).and_then(|(picture, addr)| picture.snapshot.servers.get(&addr));
+        state.map(|state| offers(cluster::role(server), state)).unwrap_or_default()
+    };
+    let server = |node: tree::Node<'a>| Server {
+        numbers: found.picture.as_ref().map(|picture| Numbers::of(picture, &node.server.address)).unwrap_or_default(),
+        notes: pods.in_text(tree::notes(status, &node)),
+        primary: status.primary.as_ref() == Some(&node.server.address),
+        in_maintenance: in_maintenance(&node.server.address),
+        offers: offered(node.server),
+        node,
+    };
+    Servers { servers: tree::nodes(status).into_iter().map(server).collect(), pods }
+}
+
+fn conditions<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Conditions<'a> {
+    let conditions = status.conditions.iter().map(|found| Condition {
+        kind: &found.type_,
+        status: &found.status,
+        reason: &found.reason,
+        since: times::age(found.last_transition_time.0, now),
+        message: to_html(&pods.in_text(&found.message)),
+    });
+    Conditions { conditions: conditions.collect() }
+}

@@ -1,0 +1,158 @@
+//! The status summary of a cluster: its main problem, when that began, and what Baton is doing about it.
+
+use jiff::Timestamp;
+
+use super::Cluster;
+use crate::{
+    api::{MysqlFailover, mysql_cluster::AnalysisStatus, mysql_failover::LostRole},
+    core::{
+        diagnose::analysis::code::{Code, Severity},
+        report::reason::Reason,
+    },
+    render::{
+        cluster::{condition, triggers_failover, verdict, worst},
+        pods::PodNames,
+        record,
+    },
+};
+
+/// Urgency of a cluster's state, most urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    /// Clients cannot write, or may be writing to the wrong server.
+    Critical,
+    /// Something is broken, but clients can write.
+    Major,
+    /// Nothing is broken yet, but the next failure will have a greater impact.
+    Warning,
+    /// The state is unknown, for example because no operator is probing the cluster.
+    Unknown,
+    /// The cluster is healthy, but the user has disabled automatic failover.
+    Disabled,
+    /// The cluster is healthy.
+    Healthy,
+}
+
+impl Level {
+    /// Returns the level's label.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Disabled => "failover off",
+            Self::Healthy => "healthy",
+            _ => self.class(),
+        }
+    }
+
+    /// Returns the level's CSS class.
+    pub(super) fn class(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Major => "major",
+            Self::Warning => "warning",
+            Self::Unknown => "unknown",
+            Self::Disabled => "held",
+            Self::Healthy => "well",
+        }
+    }
+
+    /// Returns the level's symbol, so that the level is recognizable without color.
+    pub(super) fn mark(self) -> &'static str {
+        match self {
+            Self::Critical => "\u{2716}",
+            Self::Major => "\u{25b2}",
+            Self::Warning => "!",
+            Self::Unknown => "?",
+            Self::Disabled => "\u{2016}",
+            Self::Healthy => "\u{2713}",
+        }
+    }
+
+    /// Returns the level of an analysis code.
+    pub(super) fn of(code: &str) -> Self {
+        match Code::ALL.iter().find(|known| known.name() == code).map(|known| known.row().severity) {
+            Some(Severity::Critical) => Self::Critical,
+            Some(Severity::Major) | None => Self::Major,
+            Some(Severity::Warning) => Self::Warning,
+        }
+    }
+}
+
+/// Status summary of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct State {
+    pub(super) level: Level,
+    /// Short name of the problem.
+    pub(super) what: String,
+    pub(super) since: Option<Timestamp>,
+    /// Baton's response to the problem, or an explanation of the state.
+    pub(super) detail: String,
+}
+
+/// Returns the running recovery, if any.
+pub(super) fn running_recovery(cluster: &Cluster) -> Option<&MysqlFailover> {
+    cluster.records.iter().find(|found| record::phase(found).is_some_and(|phase| !phase.finished()))
+}
+
+impl State {
+    pub(super) fn of(cluster: &Cluster) -> Self {
+        let unprobed = || Self {
+            level: Level::Unknown,
+            what: "no status yet".to_owned(),
+            since: None,
+            detail: "check that the operator is running and watches this namespace".to_owned(),
+        };
+        let Some(status) = &cluster.object.status else { return unprobed() };
+        if let Some(found) = running_recovery(cluster) {
+            return Self::recovering(found, &cluster.pod_names().for_record(found));
+        }
+        if let Some(first) = status.analyses.first() {
+            let level = status.analyses.iter().map(|one| Level::of(&one.code)).min().unwrap_or(Level::Major);
+            let (what, since) = (worst(status), Some(first.since.0));
+            return Self { level, what, since, detail: cluster.pod_names().in_text(detail(cluster, first)) };
+        }
+        let off = |kind| condition(&cluster.object, kind).filter(|found| found.status != "True");
+        let found = [(Level::Major, "Ready"), (Level::Warning, "Replicating"), (Level::Warning, "FailoverReady")];
+        let found = found.into_iter().find_map(|(level, kind)| Some((level, off(kind)?)));
+        match found {
+            Some((level, found)) => Self {
+                level: match found.status.as_str() {
+                    "False" if Reason::disables_failover(&found.reason) => Level::Disabled,
+                    "False" => level,
+                    _ => Level::Unknown,
+                },
+                what: found.reason.clone(),
+                since: Some(found.last_transition_time.0),
+                detail: cluster.pod_names().in_text(&found.message),
+            },
+            None if status.conditions.is_empty() => unprobed(),
+            None => Self { level: Level::Healthy, what: String::new(), since: None, detail: String::new() },
+        }
+    }
+
+    fn recovering(found: &MysqlFailover, pods: &PodNames) -> Self {
+        let open = !record::phase(found).is_some_and(|phase| phase.promoted());
+        let lost = found.spec.role == LostRole::Primary;
+        Self {
+            level: match () {
+                () if record::is_switchover(found) => Level::Warning,
+                () if open && lost => Level::Critical,
+                () => Level::Major,
+            },
+            what: found.spec.cause.analysis.clone(),
+            since: found.began(),
+            detail: pods.in_text(record::result(found)),
+        }
+    }
+}
+
+/// Describes whether Baton would fail over, if the analysis calls for a failover. Otherwise returns the analysis's
+/// server and message.
+fn detail(cluster: &Cluster, first: &AnalysisStatus) -> String {
+    let verdict = verdict(&cluster.object).filter(|_| triggers_failover(&first.code));
+    let would = verdict.map(|verdict| format!("{} {}", verdict.would, verdict.reasons.join("; ")));
+    would.unwrap_or_else(|| match &first.server {
+        Some(server) if first.message.is_empty() => server.clone(),
+        Some(server) => format!("{server}: {}", first.message),
+        None => first.message.clone(),
+    })
+}

@@ -1,0 +1,251 @@
+//! HTTP client for the `http` hook, fleet inventories, Consul and trace delivery.
+
+pub mod fill;
+
+use std::{collections::BTreeMap, fmt::Write, time::Duration};
+
+use reqwest::{
+    Certificate, Client, Method, Response, StatusCode,
+    header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue},
+    redirect::Policy,
+};
+use rustls::crypto::ring;
+
+use self::fill::{Escaping, fill};
+use crate::core::failover::hook;
+
+/// Maximum number of characters of an error response that are quoted in the error message.
+const EXCERPT_LEN_MAX: usize = 256;
+/// Bytes read of an error page. The rest is not downloaded.
+const ERROR_PAGE_MAX: usize = 16 * 1024;
+
+/// HTTP request. Its URL, headers and body can contain `$(NAME)` hook variables.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// Request URL.
+    pub url: String,
+    /// HTTP method.
+    pub method: String,
+    /// Request headers.
+    pub headers: BTreeMap<String, String>,
+    /// Confidential headers. Variables are not substituted in them.
+    pub secret_headers: BTreeMap<String, String>,
+    /// Request body. `None` sends all variables as JSON, or an empty body for `GET` and `HEAD`.
+    pub body: Option<String>,
+    /// CA certificates in PEM format, which replace the system trust store. `None` uses the system trust store.
+    pub ca: Option<Vec<u8>>,
+    /// Timeout for the whole request, including the response body.
+    pub timeout: Duration,
+}
+
+/// Sends a request and returns the status code of a successful response.
+///
+/// # Errors
+/// The reason why the request failed, or the status and the start of the body of a non-2xx response.
+pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
+    let mut response = dispatch(request, variables).await?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(status.as_u16());
+    }
+    let mut page = Vec::new();
+    while page.len() < ERROR_PAGE_MAX
+        && let Ok(Some(part)) = response.chunk().await
+    {
+        page.extend_from_slice(&part);
+    }
+    let text: String = String::from_utf8_lossy(&page).trim().chars().take(EXCERPT_LEN_MAX).collect();
+    Err(format!("the server responded with HTTP {status}: {text}"))
+}
+
+/// Sends a request and returns the body of a successful response.
+///
+/// # Errors
+/// The request failed, the status is not 2xx, or the body is longer than `max_bytes` bytes. The message does not quote
+/// the body.
+pub async fn fetch(request: &Request, max_bytes: usize) -> Result<Vec<u8>, String> {
+    read(open(request).await?, max_bytes).await
+}
+
+/// Sends a request, and returns a successful response before its body is read.
+pub(crate) async fn open(request: &Request) -> Result<Response, String> {
+    let response = dispatch(request, &BTreeMap::new()).await?;
+    if response.status().is_success() {
+        Ok(response)
+    } else {
+        Err(format!("the server responded with HTTP {}", response.status()))
+    }
+}
+
+/// Sends a request and returns the status and body of the response, for any status code.
+///
+/// # Errors
+/// The request failed, or the body is longer than `max_bytes` bytes.
+pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode, Vec<u8>), String> {
+    let response = dispatch(request, &BTreeMap::new()).await?;
+    Ok((response.status(), read(response, max_bytes).await?))
+}
+
+async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+    let too_long = || format!("the response is larger than the limit of {max_bytes} bytes");
+    if response.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > max_bytes))
+    {
+        return Err(too_long());
+    }
+    let mut body = Vec::new();
+    while let Some(part) = response.chunk().await.map_err(|error| error_message(&error))? {
+        if body.len().saturating_add(part.len()) > max_bytes {
+            return Err(too_long());
+        }
+        body.extend_from_slice(&part);
+    }
+    Ok(body)
+}
+
+async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
+    // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
+    drop(ring::default_provider().install_default());
+    let value = |name: &str| variables.get(name).cloned();
+    let headers = headers(request, value)?;
+    let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_lowercase();
+    let inside = match () {
+        () if kind.contains("json") => Escaping::Json,
+        () if kind.contains("urlencoded") => Escaping::Url,
+        () => Escaping::Text,
+    };
+    let body = match &request.body {
+        Some(body) => fill(body, inside, value)?,
+        // Some gateways reject `GET` and `HEAD` requests that have a body.
+        None if ["GET", "HEAD"].contains(&request.method.as_str()) => String::new(),
+        None => serde_json::json!(variables).to_string(),
+    };
+    let method = Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?;
+    let url = fill(&request.url, Escaping::Url, value)?;
+    // Do not follow redirects, so that the server cannot have the secret headers sent to another host.
+    let mut client = Client::builder().timeout(request.timeout).redirect(Policy::none());
+    if let Some(pem) = &request.ca {
+        let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
+        if found.is_empty() {
+            return Err("the key ca.crt in the Secret contains no PEM certificate".to_owned());
+        }
+        client = client.tls_certs_only(found);
+    }
+    let client = client.build().map_err(|error| error_message(&error))?;
+    client.request(method, url).headers(headers).body(body).send().await.map_err(|error| error_message(&error))
+}
+
+fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let mut add = |name: &str, text: &str| {
+        // This rejects line breaks, which could inject another header.
+        let text = HeaderValue::from_str(text).map_err(|_| {
+            format!("the value of HTTP header {name} contains an invalid character, such as a line break")
+        })?;
+        let name =
+            HeaderName::from_bytes(name.as_bytes()).map_err(|_| format!("{name} is not a valid HTTP header name"))?;
+        headers.insert(name, text);
+        Ok::<_, String>(())
+    };
+    for (name, text) in &request.headers {
+        add(name, &fill(text, Escaping::Text, value)?)?;
+    }
+    for (name, text) in &request.secret_headers {
+        add(name, text.trim())?;
+    }
+    add(hook::ON_BEHALF, "a resource")?;
+    Ok(headers)
+}
+
+/// Formats an error with its causes. Omits the URL, which may contain secrets.
+pub(crate) fn error_message(error: &reqwest::Error) -> String {
+    let mut text = match () {
+        () if error.is_timeout() => "the request timed out".to_owned(),
+        () if error.is_connect() => "failed to connect".to_owned(),
+        () => "the request failed".to_owned(),
+    };
+    let mut cause = std::error::Error::source(error);
+    while let Some(next) = cause {
+        let _infallible = write!(text, ": {next}");
+        cause = next.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+        task::JoinHandle,
+    };
+
+    use super::*;
+
+    /// Serves one response with a body of 300 MB. The task returns how many megabytes the client took.
+    async fn huge_page(head: &'static str) -> (Request, JoinHandle<usize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut received = Vec::new();
+            while !received.ends_with(b"\r\n\r\n") {
+                received.push(stream.read_u8().await.unwrap());
+            }
+            stream.write_all(format!("HTTP/1.1 {head}\r\n\r\n").as_bytes()).await.unwrap();
+            let (megabyte, mut sent) = (vec![b'x'; 1_000_000], 0);
+            while sent < 300 && stream.write_all(&megabyte).await.is_ok() {
+                sent += 1;
+            }
+            sent
+        });
+        let (headers, secret_headers) = Default::default();
+        let (method, timeout) = ("GET".to_owned(), Duration::from_secs(60));
+        (Request { url, method, headers, secret_headers, body: None, ca: None, timeout }, server)
+    }
+
+    #[tokio::test]
+    async fn only_the_start_of_a_huge_error_page_is_read() {
+        let (request, server) = huge_page("500 Internal Server Error").await;
+        let error = send(&request, &BTreeMap::new()).await.unwrap_err();
+        assert_eq!(error, format!("the server responded with HTTP 500 Internal Server Error: {}", "x".repeat(256)));
+        assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
+    }
+
+    #[tokio::test]
+    async fn a_response_past_the_limit_is_refused_without_reading_it() {
+        for head in ["200 OK", "200 OK\r\nContent-Length: 300000000"] {
+            let (request, server) = huge_page(head).await;
+            assert_eq!(
+                exchange(&request, 1000).await.unwrap_err(),
+                "the response is larger than the limit of 1000 bytes"
+            );
+            assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
+        }
+    }
+
+    #[tokio::test]
+    async fn default_body_has_all_variables_except_for_get() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let echo = Router::new().fallback(|body: String| async move { body });
+        tokio::spawn(async move { axum::serve(listener, echo).await });
+        let sent = async |method: &str, body: Option<&str>| {
+            let request = Request {
+                url: url.clone(),
+                method: method.to_owned(),
+                headers: BTreeMap::new(),
+                secret_headers: BTreeMap::new(),
+                body: body.map(str::to_owned),
+                ca: None,
+                timeout: Duration::from_secs(10),
+            };
+            let response = dispatch(&request, &[("BATON_EPOCH".to_owned(), "7".to_owned())].into()).await.unwrap();
+            response.text().await.unwrap()
+        };
+        assert_eq!(sent("POST", None).await, r#"{"BATON_EPOCH":"7"}"#);
+        assert_eq!(sent("GET", None).await, "");
+        assert_eq!(sent("GET", Some("$(BATON_EPOCH)")).await, "7", "a configured body is sent even with GET");
+    }
+}

@@ -1,0 +1,292 @@
+//! Implements `baton job failover`. The Job acquires the executor lease on a record that the operator delegated to it,
+//! executes or completes that failover, and exits. Its log lists each step of the failover.
+
+use std::{sync::Arc, time::Duration};
+
+use backon::{ConstantBuilder, Retryable};
+use kube::Client;
+use tokio::{
+    sync::{mpsc, watch},
+    time::{sleep, timeout},
+};
+
+use crate::{
+    controllers::{
+        cluster::{
+            inputs,
+            once::{ReadError, of_record},
+            ports::{ClusterPorts, Shutdown},
+            supervisor::{PROBE_QUEUE, routing, run_probes},
+            validate::Desired,
+        },
+        failover::{
+            records::{Records, executor::DelegationState},
+            reporter::RecoveryReporter,
+            switchovers::Switchovers,
+        },
+        tasks::spawn,
+    },
+    core::{
+        election::Timing,
+        failover::{executor_lease::ExecutorLease, recovery::Recovery},
+        model::{
+            id::{ClusterKey, Epoch},
+            time::Mono,
+        },
+    },
+    engine::{
+        clock::SystemClock,
+        job_executor::JobExecutor,
+        ports::{Clock, Journal, JournalError, Leadership},
+        probe_schedule::ClusterProbeSchedule,
+        recovery_limiter::RecoveryLimiter,
+        runner::NotLeading,
+    },
+    k8s::{client::load, deadline, events::Events, lease},
+    mysql::execute::MysqlServers,
+    telemetry::metrics::{Metrics, MetricsError},
+};
+
+/// Polling interval for a record that the operator has not delegated yet.
+const FAST_POLL: Duration = Duration::from_millis(100);
+/// Slower polling interval for a record that is still not delegated after `FAST_POLL_MS`, for example because the failover
+/// is waiting for servers.
+const SLOW_POLL: Duration = Duration::from_secs(1);
+/// Duration of the fast polling, in milliseconds.
+const FAST_POLL_MS: u64 = 10_000;
+/// Maximum number of failed attempts to read the Job's resources, and again to acquire the executor lease.
+const ATTEMPTS: usize = 50;
+/// Timeout for flushing the remaining Events on exit.
+const EVENT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Configuration of one failover Job.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Namespace of the MysqlCluster and the record.
+    pub namespace: String,
+    /// Name of the MysqlFailover record.
+    pub record: String,
+    /// Duration, renewal deadline and retry period of the executor lease.
+    pub timing: Timing,
+    /// Name of the Job's own pod.
+    pub pod_name: String,
+}
+
+/// Result of a Job that exited normally.
+#[derive(Debug, Clone, PartialEq)]
+pub enum JobOutcome {
+    /// The Job executed the recovery to its end. Holds the final state of the record.
+    Carried(Box<Recovery>),
+    /// The Job had nothing to do, for the given reason.
+    Idle(String),
+}
+
+/// Error that stops a failover Job.
+#[derive(Debug, thiserror::Error)]
+pub enum JobError {
+    /// The Kubernetes client configuration is missing or invalid.
+    #[error("failed to configure the Kubernetes client: {0}")]
+    Kubernetes(String),
+    /// The MysqlCluster, the record or a Secret cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The record cannot be read, or its executor lease cannot be acquired.
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// The executor lease expired or was lost, so another executor continues the recovery.
+    #[error("this Job's executor lease on the MysqlFailover expired or was lost; the operator resumes the failover")]
+    Lost(#[from] NotLeading),
+    /// The metrics registry cannot be created.
+    #[error(transparent)]
+    Metrics(#[from] MetricsError),
+}
+
+/// Expiry time of the executor lease, as published by the renewal task. The Job may act until then.
+#[derive(Debug)]
+struct LeaseExpiry(watch::Receiver<Option<Mono>>);
+
+impl Leadership for LeaseExpiry {
+    fn leader_until(&self) -> Option<Mono> {
+        *self.0.borrow()
+    }
+}
+
+/// Runs the failover Job.
+///
+/// # Errors
+/// [`JobError`].
+pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
+    let mut config = load::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
+    deadline::configure(&mut config);
+    let client = Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))?;
+    let desired = read(&client, &settings).await?;
+    let identity = lease::identity(&settings.pod_name);
+    let (events, publishing) = Events::new(&client, &identity);
+    let publishing = tokio::spawn(publishing);
+    let result = Box::pin(work(&client, settings, identity, desired, events)).await;
+    // All Event senders have been dropped, so the publisher exits once its queue is empty.
+    drop(timeout(EVENT_FLUSH_TIMEOUT, publishing).await);
+    result
+}
+
+/// Reads the record's cluster and its Secrets. Retries while the API server is unavailable.
+async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
+    let backoff = ConstantBuilder::new().with_delay(FAST_POLL).with_max_times(ATTEMPTS - 1);
+    let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
+    let transient = |error: &ReadError| matches!(error, ReadError::Call(error) if !error.is_refusal());
+    Ok(attempt
+        .retry(backoff)
+        .when(transient)
+        .notify(|error, _| tracing::warn!(%error, "failed to read the resources of the failover; retrying"))
+        .await?)
+}
+
+async fn work(
+    client: &Client,
+    settings: Settings,
+    identity: String,
+    desired: Desired,
+    events: Events,
+) -> Result<JobOutcome, JobError> {
+    let Settings { record, timing, .. } = settings;
+    let (key, clock) = (desired.key.clone(), SystemClock::start());
+    let (until_sender, until) = watch::channel(None);
+    let journal = || Records::new(client, key.clone()).of_job(timing.lease_s());
+    let executor_lease = LeaseClient { journal: journal(), record, identity, timing, clock: clock.clone() };
+    let (_options, options) = watch::channel(Arc::new(inputs::options(&desired.connect)));
+    let (_routing, routed) = watch::channel(routing(client, &desired));
+    let timer = clock.clone();
+    let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());
+    let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)).owned_by(&desired.uid));
+    let ports = Arc::new(ClusterPorts {
+        servers: Arc::clone(&servers),
+        records: journal(),
+        switchovers: Switchovers::new(client, &key.namespace),
+        operations: None,
+        routing: routed,
+        // The operator runs the hooks, based on the progress in the record.
+        hooks: None,
+        leadership: Arc::new(LeaseExpiry(until)),
+        jobs: None,
+        clock,
+        metrics: Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?),
+        reporter: RecoveryReporter::new(key.clone(), &desired.uid, events),
+        shutdown: Shutdown::default(),
+        limiter: RecoveryLimiter::default(),
+    });
+    let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
+    let (results, probes) = mpsc::channel(PROBE_QUEUE);
+    let newest = watch::Sender::new(Epoch(0));
+    let _probing = spawn(run_probes(watching, options, results, now, servers, newest));
+    let policy = desired.policy.clone();
+    let mut executor = JobExecutor::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
+    executor.restore_workload(desired.workload.as_ref());
+    let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender))).await?;
+    let (recovery, right) = match found {
+        Ok(claimed) => claimed,
+        Err(reason) => return Ok(JobOutcome::Idle(reason)),
+    };
+    executor_lease.log_acquired(&key, &recovery);
+    let _renewal = spawn(executor_lease.keep_renewing(right, until_sender));
+    Ok(JobOutcome::Carried(Box::new(executor.execute(recovery).await?)))
+}
+
+/// Returns the pause before the next read of the record, given the time waited so far in milliseconds.
+fn pause(waited_ms: u64) -> Duration {
+    if waited_ms < FAST_POLL_MS { FAST_POLL } else { SLOW_POLL }
+}
+
+/// Acquires and renews the executor lease on the record.
+struct LeaseClient {
+    journal: Records,
+    record: String,
+    identity: String,
+    timing: Timing,
+    clock: SystemClock,
+}
+
+impl LeaseClient {
+    /// Waits until the operator delegates the record to this Job, and acquires the executor lease. The inner `Err` is
+    /// the reason why the Job has nothing to do.
+    async fn acquire(
+        &self,
+        ports: &ClusterPorts,
+        until: &watch::Sender<Option<Mono>>,
+    ) -> Result<Result<(Recovery, ExecutorLease), String>, JobError> {
+        let (mut failures, began) = (0, self.clock.now());
+        loop {
+            let failed = match self.journal.read_delegation_state(&self.record, &self.identity).await {
+                Ok(DelegationState::Over(reason)) => return Ok(Err(reason)),
+                Ok(DelegationState::Waiting) => None,
+                Ok(DelegationState::Left) => {
+                    let started = self.clock.now();
+                    match ports.claim(&self.record, &self.identity, None).await {
+                        Ok(recovery) if recovery.phase.finished() => {
+                            return Ok(Err("the failover has already finished".to_owned()));
+                        }
+                        Ok(recovery) => {
+                            let lease = ExecutorLease::claimed(self.timing, started, self.clock.now());
+                            until.send_replace(lease.until());
+                            return Ok(Ok((recovery, lease)));
+                        }
+                        Err(error) => Some(error),
+                    }
+                }
+                Err(error) => Some(error),
+            };
+            if let Some(error) = failed {
+                failures += 1;
+                tracing::warn!(recovery = self.record, %error, "failed to acquire the executor lease on the MysqlFailover");
+                if failures >= ATTEMPTS {
+                    return Err(error.into());
+                }
+            }
+            sleep(pause(self.clock.now().since_ms(began))).await;
+        }
+    }
+
+    fn log_acquired(&self, cluster: &ClusterKey, recovery: &Recovery) {
+        let Recovery { record, phase, epoch, old_primary, .. } = recovery;
+        let identity = &self.identity;
+        tracing::info!(%cluster, epoch = epoch.0, recovery = record, identity, server = %old_primary, ?phase, "acquired the executor lease; continuing the failover");
+    }
+
+    /// Renews the executor lease until it expires or is lost.
+    async fn keep_renewing(self, mut lease: ExecutorLease, until: watch::Sender<Option<Mono>>) {
+        let pause = Duration::from_millis(self.timing.retry_ms());
+        loop {
+            sleep(pause).await;
+            let started = self.clock.now();
+            if lease.pass(started) {
+                match self.journal.renew(&self.record, &self.identity).await {
+                    Ok(()) => lease.renewed(started, self.clock.now()),
+                    Err(JournalError::Lost(reason)) => {
+                        tracing::warn!(recovery = self.record, reason, "lost the executor lease on the MysqlFailover");
+                        lease.lost();
+                    }
+                    Err(error) => {
+                        tracing::warn!(recovery = self.record, %error, "failed to renew the executor lease on the MysqlFailover")
+                    }
+                }
+            }
+            until.send_replace(lease.until());
+            if lease.until().is_none() {
+                return;
+            }
+        }
+    }
+}
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::JobOutcome as Ended;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn polling_slows_down_for_a_record_that_is_not_delegated() {
+        assert_eq!([0, 9_999, 10_000, 3_600_000].map(pause), [FAST_POLL, FAST_POLL, SLOW_POLL, SLOW_POLL]);
+    }
+}

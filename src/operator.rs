@@ -1,0 +1,322 @@
+//! Wiring of the operator process: starts leader election, the controllers and the HTTP endpoints, and stops them in
+//! order.
+
+mod endpoints;
+
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
+
+use futures::{FutureExt, future::join};
+use kube::Client;
+use tokio::{
+    sync::{mpsc, watch},
+    task::{JoinError, JoinHandle, JoinSet},
+    time::{Instant, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+pub use crate::controllers::shared::JobSettings;
+use crate::{
+    controllers::{
+        cluster::{
+            leadership,
+            mysql_cluster::{Controller, Scope},
+            ports::Shutdown,
+            registry::ClusterRegistry,
+            status_writer::WritePermits,
+            supervisors::supervise,
+        },
+        failover::traces::Traces,
+        fleet,
+        routing::{RouteAccess, allowed::AllowedRoutes},
+        shared::Shared,
+        tasks::spawn,
+    },
+    core::election::{Lost, Outcome, Timing},
+    engine::{clock::SystemClock, recovery_limiter::RecoveryLimiter},
+    http::{
+        access::{self, Access, server::Server},
+        backend::{orchestrator::ApiBackend, token_review::Reviewer},
+        orchestrator, ui,
+    },
+    k8s::{
+        client::{lease_config, load},
+        deadline,
+        events::Events,
+        lease::{self, Elector},
+        priority,
+        recovery_switch::Switch,
+    },
+    telemetry::{
+        event::{
+            Event,
+            process::{Listening, StageStopped, Started},
+        },
+        logging::LevelControl,
+        metrics::{Metrics, MetricsError},
+    },
+};
+
+/// Timeout for each of the last two shutdown steps: flushing Events and traces, and finishing open HTTP requests.
+const SHUTDOWN_STEP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time allowed for releasing the Lease, in addition to its renewal deadline.
+const RELEASE_MARGIN: Duration = Duration::from_secs(1);
+/// Capacity of the channel that carries cluster changes from the controller to the supervisor.
+const CHANGE_QUEUE: usize = 64;
+
+/// Configuration of the operator.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Namespaces to watch. Empty means all namespaces.
+    pub namespaces: Vec<String>,
+    /// Whether the operator is allowed to read Node objects.
+    pub nodes: bool,
+    /// Name of the leader election Lease.
+    pub lease_name: String,
+    /// Namespace of the leader election Lease.
+    pub lease_namespace: String,
+    /// Lease duration, renewal deadline and retry period.
+    pub timing: Timing,
+    /// Listen addresses for health checks and metrics.
+    pub listen: BTreeSet<SocketAddr>,
+    /// The only address of `listen` that serves `/metrics`. `None`: all of them do.
+    pub metrics: Option<SocketAddr>,
+    /// The proxies, DNS servers and key stores that each namespace may use.
+    pub allowed_routes: AllowedRoutes,
+    /// Listen address of the endpoint that changes the log level. It has no authentication and is meant for loopback.
+    pub admin: SocketAddr,
+    /// Listen address and access control of the HTTP API and the web page.
+    pub api: access::Settings,
+    /// Handle for changing the log level at runtime.
+    pub level: LevelControl,
+    /// Name of the operator's own pod.
+    pub pod_name: String,
+    /// Configuration of the Jobs that run failovers, hooks and exports. With `None`, the operator creates no Jobs.
+    pub jobs: Option<JobSettings>,
+    /// OTLP collector for recovery traces. `None` disables tracing.
+    pub traces: Option<crate::controllers::failover::traces::Settings>,
+    /// Directory of orchestrator configuration files that the `reload-configuration` API may apply to clusters. `None`
+    /// disables that feature.
+    pub files: Option<crate::http::backend::reload::Files>,
+}
+
+/// Fatal error that stops the operator.
+#[derive(Debug, thiserror::Error)]
+pub enum AppError {
+    /// The Kubernetes client configuration is missing or invalid.
+    #[error("failed to configure the Kubernetes client: {0}")]
+    Kubernetes(String),
+    /// A listen address cannot be bound.
+    #[error("failed to listen on {0}: {1}")]
+    Listen(SocketAddr, String),
+    /// The users file for basic authentication of the HTTP API cannot be used.
+    #[error("failed to set up authentication for the HTTP API: {0}")]
+    Access(String),
+    /// This process lost the Lease, so another operator replica may be acting now.
+    #[error("lost leadership: {0}")]
+    Lost(#[from] Lost),
+    /// The metrics registry cannot be created.
+    #[error(transparent)]
+    Metrics(#[from] MetricsError),
+}
+
+/// Runs until `stop` is cancelled or leadership is lost.
+///
+/// # Errors
+/// [`AppError`].
+pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+    while !stop.is_cancelled() {
+        Box::pin(run_replica(settings.clone(), stop.child_token())).await?;
+        // If the Lease was released on request, another replica should take it. Wait one retry period, within which
+        // every standby reads the Lease, before rejoining the election.
+        let _stopped = timeout(Duration::from_millis(settings.timing.retry_ms()), stop.cancelled()).await;
+    }
+    Ok(())
+}
+
+fn lease_name(settings: &Settings) -> String {
+    format!("{}/{}", settings.lease_namespace, settings.lease_name)
+}
+
+fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
+    lease::Settings {
+        namespace: settings.lease_namespace.clone(),
+        name: settings.lease_name.clone(),
+        identity: identity.to_owned(),
+        timing: settings.timing,
+    }
+}
+
+/// Creates two API clients: one for the Lease, and one for all other requests.
+async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) -> Result<(Client, Client), AppError> {
+    let kubernetes = |error: &dyn std::fmt::Display| AppError::Kubernetes(error.to_string());
+    let mut config = load::infer().await.map_err(|error| kubernetes(&error))?;
+    let counter = crate::k8s::write_metrics::Counter { metrics: Arc::clone(metrics), clock: clock.clone() };
+    let lease = crate::k8s::write_metrics::client(lease_config(config.clone(), timing), &counter)
+        .map_err(|error| kubernetes(&error))?;
+    deadline::configure(&mut config);
+    Ok((lease, crate::k8s::write_metrics::client(config, &counter).map_err(|error| kubernetes(&error))?))
+}
+
+/// Runs one operator replica, as leader or standby, until `stop` is cancelled or the Lease is released or lost.
+async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+    let clock = SystemClock::start();
+    let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
+    let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
+    let identity = lease::identity(&settings.pod_name);
+    let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
+    let changes = leadership::report_changes(leader.clone(), identity.clone(), lease_name(&settings), metrics.clone());
+    let leadership_log = spawn(changes);
+    let (ready, is_ready) = watch::channel(false);
+    let (registry, level) = (ClusterRegistry::default(), settings.level.clone());
+    let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
+    let (switch_sender, recoveries) = watch::channel(None);
+    let _switch = spawn(switch.clone().follow(switch_sender));
+    let (sender, changes) = mpsc::channel(CHANGE_QUEUE);
+    let controller =
+        Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(recoveries.clone());
+    let backend = ApiBackend {
+        known: controller.known(),
+        synced: controller.synced(),
+        registry: registry.clone(),
+        client: client.clone(),
+        leader: leader.clone(),
+        clock: clock.clone(),
+        pod_name: settings.pod_name.clone(),
+        switch,
+        recoveries: recoveries.clone(),
+        files: settings.files.clone(),
+    };
+    let endpoints = endpoints::Endpoints { metrics: Arc::clone(&metrics), ready: is_ready, level, backend };
+    let http = serve(&settings, &endpoints, &stop).await?;
+    log_start(&settings, &identity, &metrics);
+
+    let (events, publishing) = Events::new(&client, &identity);
+    let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
+    let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
+    let shared = Shared {
+        low_priority_client: priority::low_priority_client(&client),
+        status_writes: WritePermits::default(),
+        client,
+        clock,
+        leader,
+        identity,
+        metrics,
+        events,
+        jobs: settings.jobs.clone(),
+        shutdown: Shutdown::default(),
+        limiter: RecoveryLimiter::default(),
+        registry,
+        traces,
+        owners: controller.owners(),
+        routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
+        ownership: None,
+    };
+    let fleets = spawn(fleet::run(shared.clone(), settings.namespaces.clone()));
+    let release = CancellationToken::new();
+    let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
+    let ended = tokio::select! {
+        () = supervise(&shared, controller, changes, &ready, &stop) => None,
+        () = leadership::step_down_requested(&shared) => None,
+        lost = &mut election => Some(lost),
+    };
+    let result = release_lease(ended, election, &release, &shared, settings.timing).await;
+    stop.cancel();
+    if result.is_ok() {
+        // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
+        drop((shared, fleets));
+        let _flushed = timeout(SHUTDOWN_STEP_TIMEOUT, &mut publishing).await;
+    }
+    let _closed = timeout(SHUTDOWN_STEP_TIMEOUT, http.join_all()).await;
+    drop(leadership_log);
+    result
+}
+
+fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {
+    let namespaces = if settings.namespaces.is_empty() { "all".to_owned() } else { settings.namespaces.join(", ") };
+    Started { version: env!("CARGO_PKG_VERSION"), identity, namespaces: &namespaces }.emit(metrics);
+}
+
+/// Joins the leader election once the initial list of resources has been read. A replica that cannot read the resources
+/// must not hold the Lease, because it would block a replica that can.
+async fn elect(
+    elector: Elector<SystemClock>,
+    mut synced: watch::Receiver<bool>,
+    release: CancellationToken,
+) -> Result<Outcome, Lost> {
+    tokio::select! {
+        _synced = synced.wait_for(|synced| *synced) => {}
+        () = release.cancelled() => {}
+    }
+    elector.run(release).await
+}
+
+/// Releases the Lease after a graceful stop, or returns the error with which the Lease was lost.
+async fn release_lease(
+    ended: Option<Result<Result<Outcome, Lost>, JoinError>>,
+    election: JoinHandle<Result<Outcome, Lost>>,
+    release: &CancellationToken,
+    shared: &Shared,
+    timing: Timing,
+) -> Result<(), AppError> {
+    match ended {
+        Some(Ok(Err(lost))) => return Err(AppError::Lost(lost)),
+        Some(_) => {}
+        // A statement that allows or blocks writes got no response and may still reach its server. Its promotion lock
+        // stays valid as long as the Lease would. Let the Lease expire, so that the next leader cannot act before that
+        // statement.
+        None if shared.shutdown.has_pending_statement() => {
+            tracing::warn!(
+                "not releasing the Lease, because a statement that makes a server writable or read-only got no response; the next leader takes over when the Lease expires"
+            );
+            election.abort();
+        }
+        // All tasks that act on servers have stopped, so the next leader can start immediately.
+        None => {
+            release.cancel();
+            let limit = Duration::from_millis(timing.deadline_ms()) + RELEASE_MARGIN;
+            let started = Instant::now();
+            let in_time = timeout(limit, election).await.is_ok();
+            let took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+            StageStopped { stage: "election", took_ms, in_time }.emit(&shared.metrics);
+        }
+    }
+    Ok(())
+}
+
+fn scope(settings: &Settings) -> Scope {
+    match settings.namespaces.as_slice() {
+        [] => Scope::All,
+        names => Scope::Namespaces(names.to_vec()),
+    }
+}
+
+/// Starts the HTTP servers for health checks, metrics, the log level, and the API with the web page.
+async fn serve(
+    settings: &Settings,
+    endpoints: &endpoints::Endpoints,
+    stop: &CancellationToken,
+) -> Result<JoinSet<()>, AppError> {
+    let mut tasks = JoinSet::new();
+    let open = settings.listen.iter().map(|address| match settings.metrics {
+        Some(metrics) if metrics != *address => ("health checks", *address, endpoints::open(endpoints)),
+        _ => ("health checks and metrics", *address, endpoints::open_with_metrics(endpoints)),
+    });
+    let admin = [("the log level endpoint", settings.admin, endpoints::admin(endpoints))];
+    for (what, address, router) in open.chain(admin) {
+        let server = Server::bind(address, None).await;
+        let server = server.map_err(|error| AppError::Listen(address, error.to_string()))?;
+        Listening { what, address: server.address().unwrap_or(address) }.emit(&endpoints.metrics);
+        tasks.spawn(server.open(router, stop.clone()));
+    }
+    let access::Settings { address, prefix, method, power, tls, timestamps } = settings.api.clone();
+    let reviewer = Reviewer { client: endpoints.backend.client.clone(), namespaces: settings.namespaces.clone() };
+    let access = Access::new(method, power, Arc::new(reviewer)).map_err(AppError::Access)?;
+    let server = Server::bind(address, tls).await.map_err(|error| AppError::Listen(address, error.to_string()))?;
+    Listening { what: "the web page and the API", address: server.address().unwrap_or(address) }
+        .emit(&endpoints.metrics);
+    let (backend, stop) = (Arc::new(endpoints.backend.clone()), stop.clone());
+    let pages =
+        ui::router(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
+    tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
+    Ok(tasks)
+}

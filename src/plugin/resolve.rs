@@ -1,0 +1,75 @@
+//! Resolves command-line arguments to a cluster, a failover record or servers.
+
+use kube::ResourceExt;
+
+use super::{Access, PluginError};
+use crate::{
+    api::{MysqlCluster, MysqlFailover},
+    render::pods::PodNames,
+};
+
+/// The object that a `CLUSTER|RECORD` argument refers to.
+#[derive(Debug)]
+pub(super) enum Named {
+    /// Name of a `MysqlCluster`.
+    Cluster(String),
+    /// A `MysqlFailover`.
+    Record(Box<MysqlFailover>),
+}
+
+/// Finds the cluster or record named `text`. If both exist, the prefix `myc/` or `myf/` is required.
+pub(super) async fn find(access: &Access, text: &str) -> Result<Named, PluginError> {
+    if let Some(name) = text.strip_prefix("myc/") {
+        return access.get::<MysqlCluster>(name).await.map(|_| Named::Cluster(name.to_owned()));
+    }
+    if let Some(name) = text.strip_prefix("myf/") {
+        return access.get(name).await.map(|record| Named::Record(Box::new(record)));
+    }
+    let (cluster, record) = (access.find::<MysqlCluster>(text).await?, access.find(text).await?);
+    match (cluster, record) {
+        (Some(_), None) => Ok(Named::Cluster(text.to_owned())),
+        (None, Some(record)) => Ok(Named::Record(Box::new(record))),
+        (Some(_), Some(_)) => Err(PluginError::Usage(format!(
+            "a MysqlCluster and a MysqlFailover are both named {text}; use myc/{text} or myf/{text}"
+        ))),
+        (None, None) => Err(PluginError::Missing {
+            kind: "MysqlCluster or MysqlFailover".to_owned(),
+            name: text.to_owned(),
+            namespace: access.namespace.clone(),
+        }),
+    }
+}
+
+/// Returns the addresses in `status.servers` that match `text`, which is a pod name, `host:port` or a host. If the
+/// status lists no servers yet, `text` is not checked.
+pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<Vec<String>, PluginError> {
+    let wanted = pods.resolve(text);
+    let known = cluster.status.as_ref().map_or(&[][..], |status| &status.servers);
+    let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
+    let matches = |address: &str| {
+        address.eq_ignore_ascii_case(wanted) || host(address).is_some_and(|host| host.eq_ignore_ascii_case(wanted))
+    };
+    let found: Vec<_> = known.iter().map(|server| server.address.clone()).filter(|address| matches(address)).collect();
+    if known.is_empty() {
+        return Ok(vec![wanted.to_owned()]);
+    }
+    if found.is_empty() {
+        let all: Vec<_> = known.iter().map(|server| pods.label(&server.address)).collect();
+        return Err(PluginError::Usage(format!(
+            "{text} is not a server of {}; use one of {}",
+            cluster.name_any(),
+            all.join(", ")
+        )));
+    }
+    Ok(found)
+}
+
+/// Resolves `text` to exactly one server. Fails if it matches none or several.
+pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<String, PluginError> {
+    match servers(cluster, pods, text)?.as_slice() {
+        [one] => Ok(one.clone()),
+        several => {
+            Err(PluginError::Usage(format!("{text} matches several servers; use one of {}", several.join(", "))))
+        }
+    }
+}
