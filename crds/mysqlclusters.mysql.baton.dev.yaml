@@ -257,9 +257,9 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "durability.zones must not be more than acks and the primary's zone: acks + 1"
+                - message: "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"
                   rule: "!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1"
-                - message: durability.acks and durability.zones need durability.mode SemiSync
+                - message: durability.acks and durability.zones require durability.mode SemiSync
                   rule: self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))
               failover:
                 default:
@@ -354,8 +354,8 @@ spec:
                             type: string
                             x-kubernetes-validations:
                             - message: >-
-                                export.s3.prefix must be names of letters, digits and _ . = - with a / between
-                                them
+                                export.s3.prefix must be path segments of letters, digits and _ . = -,
+                                separated by /
                               rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')
                           region:
                             default: us-east-1
@@ -394,7 +394,7 @@ spec:
                           rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     type: object
                     x-kubernetes-validations:
-                    - message: failover.export needs exactly one of volumeClaimName and s3
+                    - message: failover.export must have exactly one of volumeClaimName and s3
                       rule: has(self.volumeClaimName) != has(self.s3)
                   intermediate:
                     default: Automatic
@@ -494,8 +494,8 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: >-
-                    failover.rebuild Clone needs failover.export, because what is discarded is
-                    saved before, and failover.oldPrimary Rejoin
+                    failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
+                    which exports errant transactions before the clone overwrites them
                   rule: self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')
               hooks:
                 description: |-
@@ -899,10 +899,12 @@ spec:
                   - message: a hook must have exactly one of http, sql, dns, job and podTemplateName
                     rule: "[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1"
                   - message: >-
-                      a hook needs exactly one of events and on; prefer events, because YAML reads an
-                      unquoted on as true
+                      a hook must have exactly one of events and on; prefer events, because YAML
+                      reads an unquoted on as true
                     rule: has(self.events) != has(self.on)
-                  - message: "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"
+                  - message: >-
+                      a dns hook must set dns.rfc2136.name, and may run only on PostPrimaryFailover
+                      and PostSwitchover, because other events have no new primary
                     rule: "!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))"
                 maxItems: 32
                 type: array
@@ -1070,9 +1072,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: >-
-                                  match.host must be a host name or IP address in which * and ? may stand for
-                                  other characters
+                              - message: match.host must be a host name or IP address with optional * and ? wildcards
                                 rule: self.matches('^[A-Za-z0-9._:*?-]+$')
                             hostPattern:
                               description: |-
@@ -1109,7 +1109,7 @@ spec:
                           type: object
                           x-kubernetes-validations:
                           - message: >-
-                              match must name at least one of host, hostPattern, zone, region, labels and
+                              match must set at least one of host, hostPattern, zone, region, labels and
                               serverUuid
                             rule: >-
                               has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region)
@@ -1394,7 +1394,7 @@ spec:
                       - name
                       type: object
                       x-kubernetes-validations:
-                      - message: a proxy is either a haproxy or a proxysql
+                      - message: a proxy must have exactly one of haproxy and proxysql
                         rule: has(self.haproxy) != has(self.proxysql)
                     maxItems: 16
                     type: array
@@ -1517,9 +1517,11 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: tls.mode VerifyCA and VerifyIdentity need tls.caSecretName
+                - message: tls.mode VerifyCA and VerifyIdentity require tls.caSecretName
                   rule: "!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)"
-                - message: tls.mode Disabled excludes tls.caSecretName and tls.clientSecretName
+                - message: >-
+                    tls.caSecretName and tls.clientSecretName must not be set if tls.mode is
+                    Disabled
                   rule: >-
                     self.mode != 'Disabled' || !(has(self.caSecretName) ||
                     has(self.clientSecretName))
@@ -1527,19 +1529,19 @@ spec:
             - credentials
             type: object
             x-kubernetes-validations:
-            - message: exactly one of servers and podSelector must be given
+            - message: exactly one of servers and podSelector must be set
               rule: has(self.servers) != has(self.podSelector)
             - message: "podSelector must not be empty: it would select every pod of the namespace"
               rule: "!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)"
-            - message: "at least one server must be allowed to become primary: not all of them may be MustNot"
+            - message: at least one server must have a promotion rule other than MustNot
               rule: "!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')"
-            - message: promotion.maxLag needs promotion.lagQuery
+            - message: promotion.maxLag requires promotion.lagQuery
               rule: "!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)"
-            - message: routing.dns needs a name, or the cluster a domain
+            - message: routing.dns requires routing.dns.name or spec.domain
               rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)"
-            - message: "discovery.addresses Resolve is not served by this version yet: name servers by IP address"
+            - message: discovery.addresses Resolve is not supported yet; list the servers by IP address
               rule: self.discovery.addresses != 'Resolve'
-            - message: "failover.detachLost false is not served by this version yet: the receivers of replicas that cannot follow the new primary stay stopped"
+            - message: "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"
               rule: self.failover.detachLost
           status:
             description: Observed state of the cluster.
@@ -1973,7 +1975,9 @@ spec:
         title: MysqlCluster
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must not be longer than 52 characters: it is part of the names of Services, records and Jobs"
+        - message: >-
+            metadata.name must not be longer than 52 characters, because it is part of the
+            names of Services, MysqlFailovers and Jobs
           rule: self.metadata.name.size() <= 52
     served: true
     storage: true

@@ -100,9 +100,9 @@ spec:
                 - analysis
                 type: object
                 x-kubernetes-validations:
-                - message: cause.reason must be given when a failover is forced
+                - message: cause.reason is required for a forced failover
                   rule: self.analysis != 'Forced' || (has(self.reason) && self.reason != '')
-                - message: cause.server must be given unless the failover is forced
+                - message: cause.server is required unless the failover is forced
                   rule: self.analysis == 'Forced' || has(self.server)
               clusterName:
                 description: Name of the MysqlCluster in this namespace.
@@ -141,11 +141,11 @@ spec:
             - clusterName
             type: object
             x-kubernetes-validations:
-            - message: "spec is immutable: make a new MysqlFailover"
+            - message: spec is immutable; create a new MysqlFailover
               rule: self == oldSelf
-            - message: "a forced failover is one of the primary: role must be Primary"
+            - message: role must be Primary for a forced failover
               rule: self.role == 'Primary' || self.cause.analysis != 'Forced'
-            - message: "goneServers is for a failover that you force: cause.analysis must be Forced"
+            - message: goneServers is allowed only if cause.analysis is Forced
               rule: "!has(self.goneServers) || self.cause.analysis == 'Forced'"
           status:
             description: >-

@@ -137,15 +137,17 @@ spec:
             - server
             type: object
             x-kubernetes-validations:
-            - message: "spec is immutable: make a new MysqlOperation"
+            - message: spec is immutable; create a new MysqlOperation
               rule: self == oldSelf
-            - message: source is for Relocate and RelocateReplicas
+            - message: source is allowed only for Relocate and RelocateReplicas
               rule: "!has(self.source) || self.action in ['Relocate', 'RelocateReplicas']"
-            - message: binaryLog is for PurgeBinaryLogs, which needs it, and for FlushBinaryLogs
+            - message: >-
+                binaryLog is required for PurgeBinaryLogs, optional for FlushBinaryLogs, and
+                not allowed for other actions
               rule: "has(self.binaryLog) ? self.action in ['PurgeBinaryLogs', 'FlushBinaryLogs'] : self.action != 'PurgeBinaryLogs'"
-            - message: delay is for DelayReplication, which needs it
+            - message: delay is required for DelayReplication, and not allowed for other actions
               rule: has(self.delay) == (self.action == 'DelayReplication')
-            - message: a server cannot replicate from itself
+            - message: "source must differ from server: a server cannot replicate from itself"
               rule: "!has(self.source) || self.source != self.server"
           status:
             description: Progress and result of the operation.

@@ -2,9 +2,10 @@
 openapi: "3.1.0"
 info:
   description: >-
-    Every call is a GET, and HEAD is answered too. Old names (start-slave,
-    enslave-siblings) mean the new ones, and a slash at the end means nothing.
-    docs/orchestrator-api.md explains it, docs/api-access.md who may use it.
+    Every call is a GET; HEAD is also accepted and changes nothing. Old names such
+    as start-slave and enslave-siblings are aliases of the current ones, and a
+    trailing slash is ignored. See docs/orchestrator-api.md for the calls and
+    docs/api-access.md for authentication.
   title: orchestrator's API, as Baton serves it
   version: "3.2.6"
 servers:
@@ -15,9 +16,9 @@ security:
 - token: []
 - certificate: []
 tags:
-- description: For everybody who may use the API
+- description: Available to every user of the API
   name: reads
-- description: For users with the power to change something
+- description: Require write permission
   name: changes
 paths:
   /_ping:
@@ -29,10 +30,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: OK
+      summary: Always returns OK
       tags:
       - reads
   /ack-all-recoveries:
@@ -50,10 +51,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of all recoveries
+      summary: Acknowledges all recoveries, which ends their cooldown
       tags:
       - changes
   "/ack-recovery/cluster/alias/{hint}":
@@ -72,10 +73,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of all recoveries of a cluster
+      summary: Acknowledges all recoveries of a cluster, which ends their cooldown
       tags:
       - changes
   "/ack-recovery/cluster/{hint}":
@@ -94,10 +95,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of all recoveries of a cluster
+      summary: Acknowledges all recoveries of a cluster, which ends their cooldown
       tags:
       - changes
   "/ack-recovery/instance/{host}/{port}":
@@ -117,10 +118,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of the recoveries after failures of a server
+      summary: Acknowledges the recoveries of a failed server, which ends their cooldown
       tags:
       - changes
   "/ack-recovery/uid/{uid}":
@@ -139,10 +140,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of a recovery
+      summary: Acknowledges a recovery, which ends its cooldown
       tags:
       - changes
   "/ack-recovery/{id}":
@@ -163,10 +164,10 @@ paths:
                       format: uint64
                       minimum: 0
                       type: integer
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes note of a recovery
+      summary: Acknowledges a recovery, which ends its cooldown
       tags:
       - changes
   "/active-cluster-recovery/{hint}":
@@ -182,10 +183,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Recoveries of a cluster that are under way
+      summary: Running recoveries of a cluster
       tags:
       - reads
   /agent:
@@ -198,10 +199,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-abort-seed:
@@ -214,10 +215,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-active-seeds:
@@ -230,10 +231,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - reads
   /agent-create-snapshot:
@@ -246,10 +247,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-custom-command:
@@ -262,10 +263,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-mount:
@@ -278,10 +279,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-mysql-start:
@@ -294,10 +295,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-mysql-stop:
@@ -310,10 +311,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-recent-seeds:
@@ -326,10 +327,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - reads
   /agent-removelv:
@@ -342,10 +343,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-seed:
@@ -358,10 +359,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-seed-details:
@@ -374,10 +375,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-seed-states:
@@ -390,10 +391,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agent-umount:
@@ -406,10 +407,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - changes
   /agents:
@@ -422,10 +423,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - reads
   /all-instances:
@@ -439,7 +440,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: All servers
@@ -463,10 +464,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: A server that Baton knows, or how it comes to know it
+      summary: Returns a known server, or an error that explains how to add it
       tags:
       - changes
   /audit:
@@ -480,10 +481,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Audit"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What was done to servers and who wanted it, newest first
+      summary: The audit log, newest first
       tags:
       - reads
   /audit-failure-detection:
@@ -499,7 +500,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of all clusters, newest first
@@ -519,7 +520,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of a cluster, newest first
@@ -540,10 +541,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   "/audit-failure-detection/cluster/{hint}":
@@ -560,7 +561,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of a cluster, newest first
@@ -581,10 +582,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   "/audit-failure-detection/id/{id}":
@@ -600,10 +601,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The recovery with a number
+      summary: The recovery with the given numeric ID
       tags:
       - reads
   "/audit-failure-detection/uid/{uid}":
@@ -619,10 +620,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The recovery with a name
+      summary: The recovery with the given MysqlFailover name
       tags:
       - reads
   "/audit-failure-detection/{page}":
@@ -639,10 +640,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   /audit-recovery:
@@ -658,7 +659,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of all clusters, newest first
@@ -677,10 +678,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Step"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What was done in a recovery
+      summary: The steps of a recovery
       tags:
       - reads
   "/audit-recovery/alias/{hint}":
@@ -697,7 +698,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of a cluster, newest first
@@ -718,10 +719,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   "/audit-recovery/cluster/{hint}":
@@ -738,7 +739,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Recoveries of a cluster, newest first
@@ -759,10 +760,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   "/audit-recovery/id/{id}":
@@ -778,10 +779,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The recovery with a number
+      summary: The recovery with the given numeric ID
       tags:
       - reads
   "/audit-recovery/uid/{uid}":
@@ -797,10 +798,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The recovery with a name
+      summary: The recovery with the given MysqlFailover name
       tags:
       - reads
   "/audit-recovery/{page}":
@@ -817,10 +818,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: Recoveries, newest first, in pages of 20
       tags:
       - reads
   "/audit/instance/{host}/{port}":
@@ -837,10 +838,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Audit"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What was done to a server and who wanted it, newest first
+      summary: The audit log of a server, newest first
       tags:
       - reads
   "/audit/instance/{host}/{port}/{page}":
@@ -858,10 +859,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Audit"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: The audit log of a server, newest first, in pages of 20
       tags:
       - reads
   "/audit/{page}":
@@ -877,10 +878,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Audit"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Another 20 of them
+      summary: The audit log, newest first, in pages of 20
       tags:
       - reads
   /automated-recovery-filters:
@@ -895,10 +896,10 @@ paths:
                 - $ref: "#/components/schemas/Done"
                 - properties:
                     Details: true
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Clusters for which Baton acts by itself
+      summary: Clusters that have automatic recovery enabled
       tags:
       - reads
   /backend-query-metrics-aggregated:
@@ -907,7 +908,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "backend-query-metrics-aggregated does nothing here: metrics are for Prometheus, at /metrics of another port"
+      summary: "backend-query-metrics-aggregated is not supported: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - changes
   /backend-query-metrics-raw:
@@ -920,10 +921,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: metrics are for Prometheus, at /metrics of another port"
+      summary: "Always returns an empty list: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - reads
   "/begin-downtime/{host}/{port}/{owner}/{reason}":
@@ -944,10 +945,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Leaves a server alone, whatever happens to it
+      summary: Begins a downtime, during which Baton takes no automatic action on the server
       tags:
       - changes
   "/begin-downtime/{host}/{port}/{owner}/{reason}/{length}":
@@ -969,10 +970,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Leaves a server alone, whatever happens to it
+      summary: Begins a downtime, during which Baton takes no automatic action on the server
       tags:
       - changes
   "/begin-maintenance/{host}/{port}/{owner}/{reason}":
@@ -993,10 +994,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Says that somebody works on a server, and nobody else is to
+      summary: Begins maintenance on a server, which only one owner can hold at a time
       tags:
       - changes
   /blocked-recoveries:
@@ -1010,10 +1011,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Blocked"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Failures about which nothing is done because of a recent recovery
+      summary: Failures whose recovery is blocked by the cooldown of a recent recovery
       tags:
       - reads
   "/blocked-recoveries/cluster/{hint}":
@@ -1029,10 +1030,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Blocked"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Failures about which nothing is done because of a recent recovery
+      summary: Failures whose recovery is blocked by the cooldown of a recent recovery
       tags:
       - reads
   /bulk-instances:
@@ -1046,10 +1047,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Key"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: All servers, briefly
+      summary: The addresses of all servers
       tags:
       - reads
   /bulk-promotion-rules:
@@ -1063,7 +1064,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Rule"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The promotion rules of all servers
@@ -1087,10 +1088,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Whether a server could replicate from another: the message is true or false"
+      summary: Checks whether a server can replicate from another; Message is true or false
       tags:
       - reads
   "/can-replicate-from/{host}/{port}/{below}/{below_port}":
@@ -1111,10 +1112,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Whether a server could replicate from another: the message is true or false"
+      summary: Checks whether a server can replicate from another; Message is true or false
       tags:
       - reads
   /change-master-credentials:
@@ -1123,7 +1124,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "change-master-credentials does nothing here: a replica that is moved gets the account in the Secret of the MysqlCluster (replication-username)"
+      summary: "change-master-credentials is not supported: set replication-username and replication-password in the cluster's Secret; a replica gets them when it is relocated"
       tags:
       - changes
   /check-global-recoveries:
@@ -1139,10 +1140,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Whether Baton acts by itself
+      summary: Reports whether automatic recoveries are enabled globally
       tags:
       - reads
   "/cluster-info/alias/{hint}":
@@ -1156,10 +1157,10 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/ClusterInfo"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: A cluster
+      summary: The summary of a cluster
       tags:
       - reads
   "/cluster-info/{hint}":
@@ -1173,10 +1174,10 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/ClusterInfo"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: A cluster
+      summary: The summary of a cluster
       tags:
       - reads
   "/cluster-osc-replicas/{hint}":
@@ -1192,10 +1193,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Replicas by which a schema change may judge how far behind all are
+      summary: Replicas whose lag an online schema change can monitor
       tags:
       - reads
   "/cluster-pool-instances/{hint}":
@@ -1217,7 +1218,7 @@ paths:
                           $ref: "#/components/schemas/Key"
                         type: array
                       type: object
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Servers of a cluster by pool
@@ -1243,7 +1244,7 @@ paths:
                           $ref: "#/components/schemas/Key"
                         type: array
                       type: object
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Servers of a cluster by pool
@@ -1262,7 +1263,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The servers of a cluster
@@ -1282,7 +1283,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The servers of a cluster
@@ -1301,7 +1302,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The servers of a cluster
@@ -1318,10 +1319,10 @@ paths:
                 items:
                   type: string
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: All clusters by name
+      summary: The names of all clusters
       tags:
       - reads
   /clusters-info:
@@ -1335,10 +1336,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/ClusterInfo"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: All clusters
+      summary: The summaries of all clusters
       tags:
       - reads
   "/delay-replication/{host}/{port}/{seconds}":
@@ -1360,10 +1361,10 @@ paths:
                       format: uint32
                       minimum: 0
                       type: integer
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica lag behind on purpose
+      summary: Sets the replication delay of a replica
       tags:
       - changes
   /deregister-hostname-unresolve:
@@ -1372,7 +1373,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "deregister-hostname-unresolve does nothing here: replicas are given the names by which the MysqlCluster knows their sources"
+      summary: "deregister-hostname-unresolve is not supported: replicas connect to their source by the address that the MysqlCluster uses for it"
       tags:
       - changes
   "/detach-replica-master-host/{host}/{port}":
@@ -1393,10 +1394,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Stops a replica, which forgets its source
+      summary: Stops replication on a replica and removes its source
       tags:
       - changes
   "/detach-replica/{host}/{port}":
@@ -1417,10 +1418,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Stops a replica, which forgets its source
+      summary: Stops replication on a replica and removes its source
       tags:
       - changes
   /disable-global-recoveries:
@@ -1436,10 +1437,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Keeps Baton from acting by itself, for all clusters
+      summary: Disables automatic recoveries for all clusters
       tags:
       - changes
   /disable-gtid:
@@ -1448,7 +1449,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "disable-gtid does nothing here: a replica that is moved uses GTID where both servers have it: relocate does it"
+      summary: "disable-gtid is not supported: use relocate, which enables GTID auto-positioning if both servers have GTIDs"
       tags:
       - changes
   "/disable-semi-sync-master/{host}/{port}":
@@ -1469,10 +1470,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has commits on the primary wait for nobody
+      summary: Disables semi-sync on the primary
       tags:
       - changes
   "/disable-semi-sync-replica/{host}/{port}":
@@ -1493,10 +1494,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica acknowledge nothing
+      summary: Disables semi-sync ACKs on a replica
       tags:
       - changes
   "/disable-semi-sync-source/{host}/{port}":
@@ -1517,10 +1518,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has commits on the primary wait for nobody
+      summary: Disables semi-sync on the primary
       tags:
       - changes
   "/discover/{host}/{port}":
@@ -1541,10 +1542,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: A server that Baton knows, or how it comes to know it
+      summary: Returns a known server, or an error that explains how to add it
       tags:
       - changes
   /discovery-metrics-aggregated:
@@ -1553,7 +1554,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "discovery-metrics-aggregated does nothing here: metrics are for Prometheus, at /metrics of another port"
+      summary: "discovery-metrics-aggregated is not supported: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - changes
   /discovery-metrics-raw:
@@ -1566,10 +1567,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: metrics are for Prometheus, at /metrics of another port"
+      summary: "Always returns an empty list: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - reads
   /discovery-queue-metrics-aggregated:
@@ -1578,7 +1579,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "discovery-queue-metrics-aggregated does nothing here: metrics are for Prometheus, at /metrics of another port"
+      summary: "discovery-queue-metrics-aggregated is not supported: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - changes
   /discovery-queue-metrics-raw:
@@ -1591,10 +1592,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: metrics are for Prometheus, at /metrics of another port"
+      summary: "Always returns an empty list: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - reads
   /downtimed:
@@ -1608,10 +1609,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers that are left alone for a while
+      summary: Servers in downtime
       tags:
       - reads
   "/downtimed/{hint}":
@@ -1627,10 +1628,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers that are left alone for a while
+      summary: Servers in downtime
       tags:
       - reads
   /enable-global-recoveries:
@@ -1646,10 +1647,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Lets Baton act by itself
+      summary: Enables automatic recoveries globally
       tags:
       - changes
   /enable-gtid:
@@ -1658,7 +1659,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "enable-gtid does nothing here: a replica that is moved uses GTID where both servers have it: relocate does it"
+      summary: "enable-gtid is not supported: use relocate, which enables GTID auto-positioning if both servers have GTIDs"
       tags:
       - changes
   "/enable-semi-sync-master/{host}/{port}":
@@ -1679,10 +1680,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has commits on the primary wait for acknowledgements
+      summary: Enables semi-sync on the primary, so that commits wait for ACKs
       tags:
       - changes
   "/enable-semi-sync-replica/{host}/{port}":
@@ -1703,10 +1704,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica acknowledge what it receives
+      summary: Enables semi-sync ACKs on a replica
       tags:
       - changes
   "/enable-semi-sync-source/{host}/{port}":
@@ -1727,10 +1728,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has commits on the primary wait for acknowledgements
+      summary: Enables semi-sync on the primary, so that commits wait for ACKs
       tags:
       - changes
   "/end-downtime/{host}/{port}":
@@ -1749,10 +1750,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Ends that
+      summary: Ends the downtime of a server
       tags:
       - changes
   "/end-maintenance/{host}/{port}":
@@ -1771,10 +1772,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Ends that
+      summary: Ends the maintenance of a server
       tags:
       - changes
   "/end-maintenance/{id}":
@@ -1792,10 +1793,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Ends the maintenance with a number
+      summary: Ends the maintenance with the given ID
       tags:
       - changes
   "/flush-binary-logs/{host}/{port}":
@@ -1817,10 +1818,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server go on in a new binary log
+      summary: Rotates the binary log of a server
       tags:
       - changes
   "/force-master-failover/{hint}":
@@ -1840,7 +1841,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Fails over to the best replica, whatever the state of the primary
@@ -1865,10 +1866,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Refused: force-master-takeover takes a target"
+      summary: Always fails; use force-master-takeover to name a target
       tags:
       - changes
   "/force-master-failover/{host}/{port}":
@@ -1889,7 +1890,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Fails over to the best replica, whatever the state of the primary
@@ -1915,10 +1916,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Refused: force-master-takeover takes a target"
+      summary: Always fails; use force-master-takeover to name a target
       tags:
       - changes
   "/force-master-takeover/{hint}":
@@ -1938,10 +1939,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Refused: force-master-failover chooses a target"
+      summary: Always fails; use force-master-failover to let Baton choose the target
       tags:
       - changes
   "/force-master-takeover/{hint}/{to}/{to_port}":
@@ -1963,7 +1964,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Fails over to a direct replica, whatever the state of the primary
@@ -1987,10 +1988,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Refused: force-master-failover chooses a target"
+      summary: Always fails; use force-master-failover to let Baton choose the target
       tags:
       - changes
   "/force-master-takeover/{host}/{port}/{to}/{to_port}":
@@ -2013,7 +2014,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Fails over to a direct replica, whatever the state of the primary
@@ -2034,10 +2035,10 @@ paths:
                 - properties:
                     Details:
                       type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Whether a cluster is forgotten, or what keeps it
+      summary: Succeeds if the cluster does not exist; otherwise explains how to remove it
       tags:
       - changes
   "/forget/{host}/{port}":
@@ -2056,10 +2057,12 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Whether a server is forgotten, or what keeps it
+      summary: >-
+        Succeeds if Baton does not track the server or will drop it; otherwise explains
+        how to remove it
       tags:
       - changes
   /grab-election:
@@ -2075,10 +2078,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the replica of the operator lead that answers
+      summary: Transfers leadership to the operator replica that handles the request
       tags:
       - changes
   "/graceful-master-takeover-auto/{hint}":
@@ -2098,7 +2101,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to the best replica
@@ -2123,7 +2126,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to a direct replica
@@ -2147,7 +2150,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to the best replica
@@ -2173,7 +2176,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to a direct replica
@@ -2196,7 +2199,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to its only replica
@@ -2221,7 +2224,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to a direct replica
@@ -2245,7 +2248,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to its only replica
@@ -2271,7 +2274,7 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Recovery"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Switches over from a healthy primary to a direct replica
@@ -2295,10 +2298,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives the primary empty transactions in place of those that only this server has
+      summary: Commits an empty transaction on the primary for each errant GTID of a server
       tags:
       - changes
   "/gtid-errant-reset-master/{host}/{port}":
@@ -2319,10 +2322,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica forget the GTIDs that only it has, and all its binary logs
+      summary: Removes the errant GTIDs and all binary logs of a replica
       tags:
       - changes
   /headers:
@@ -2331,7 +2334,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "headers does nothing here: headers are not told, because they can hold passwords"
+      summary: "headers is not supported: request headers can contain passwords"
       tags:
       - changes
   /health:
@@ -2347,10 +2350,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Status"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Who answers, and who leads
+      summary: The health of this operator replica, and the name of the leader
       tags:
       - reads
   "/heuristic-cluster-pool-instances/{hint}":
@@ -2370,10 +2373,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Replicas of a cluster that are in a pool and can be read from
+      summary: Responding replicas of a cluster that are in a pool
       tags:
       - reads
   "/heuristic-cluster-pool-instances/{hint}/{pool}":
@@ -2394,10 +2397,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Replicas of a cluster that are in a pool and can be read from
+      summary: Responding replicas of a cluster that are in a pool
       tags:
       - reads
   "/heuristic-cluster-pool-lag/{hint}":
@@ -2417,10 +2420,10 @@ paths:
                       format: uint64
                       minimum: 0
                       type: integer
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: How many seconds the last of them is behind
+      summary: Highest replication lag of the replicas in a pool, in seconds
       tags:
       - reads
   "/heuristic-cluster-pool-lag/{hint}/{pool}":
@@ -2441,10 +2444,10 @@ paths:
                       format: uint64
                       minimum: 0
                       type: integer
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: How many seconds the last of them is behind
+      summary: Highest replication lag of the replicas in a pool, in seconds
       tags:
       - reads
   /hostname-resolve-cache:
@@ -2459,10 +2462,10 @@ paths:
                 - $ref: "#/components/schemas/Done"
                 - properties:
                     Details: true
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: no names are kept"
+      summary: "Has no effect: Baton has no hostname resolve cache"
       tags:
       - reads
   "/in-maintenance/{host}/{port}":
@@ -2483,10 +2486,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Key"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Whether somebody works on a server: the message is true or false"
+      summary: Checks whether a server is under maintenance; Message is true or false
       tags:
       - reads
   "/instance-replicas/{host}/{port}":
@@ -2503,7 +2506,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The replicas of a server
@@ -2521,10 +2524,10 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/Instance"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: A server
+      summary: The state of a server
       tags:
       - reads
   /kill-query:
@@ -2533,7 +2536,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "kill-query does nothing here: no client's statement is ended on demand: run KILL on the server"
+      summary: "kill-query is not supported: run KILL on the server"
       tags:
       - changes
   /last-pseudo-gtid:
@@ -2542,7 +2545,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "last-pseudo-gtid does nothing here: servers are moved by GTID: relocate does it"
+      summary: "last-pseudo-gtid is not supported: Baton moves replicas only by GTID; use relocate"
       tags:
       - changes
   /lb-check:
@@ -2554,10 +2557,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: OK
+      summary: Always returns OK
       tags:
       - reads
   /leader-check:
@@ -2569,10 +2572,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Whether this replica of the operator leads
+      summary: Checks whether this operator replica is the leader
       tags:
       - reads
   "/leader-check/{code}":
@@ -2586,10 +2589,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Whether this replica of the operator leads
+      summary: Checks whether this operator replica is the leader
       tags:
       - reads
   "/locate-gtid-errant/{host}/{port}":
@@ -2610,10 +2613,10 @@ paths:
                       items:
                         type: string
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The binary logs of a server that have transactions which its primary lacks
+      summary: The binary logs of a server that contain errant transactions
       tags:
       - reads
   /maintenance:
@@ -2627,10 +2630,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Maintenance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers that somebody works on
+      summary: Servers under maintenance
       tags:
       - reads
   "/make-co-master/{host}/{port}":
@@ -2651,10 +2654,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the primary replicate from a server, too
+      summary: Makes the primary replicate from a server, which stays read-only
       tags:
       - changes
   /make-local-master:
@@ -2663,7 +2666,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "make-local-master does nothing here: graceful-master-takeover makes a replica the master"
+      summary: "make-local-master is not supported: use graceful-master-takeover to promote a replica"
       tags:
       - changes
   /make-master:
@@ -2672,7 +2675,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "make-master does nothing here: graceful-master-takeover makes a replica the master"
+      summary: "make-master is not supported: use graceful-master-takeover to promote a replica"
       tags:
       - changes
   /master-equivalent:
@@ -2681,7 +2684,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "master-equivalent does nothing here: servers are moved by GTID: relocate does it"
+      summary: "master-equivalent is not supported: Baton moves replicas only by GTID; use relocate"
       tags:
       - changes
   "/master/{hint}":
@@ -2697,7 +2700,7 @@ paths:
                 anyOf:
                 - $ref: "#/components/schemas/Instance"
                 - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The primary of a cluster
@@ -2714,7 +2717,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The primaries that accept writes
@@ -2740,10 +2743,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/match-replicas/{host}/{port}/{below}/{below_port}":
@@ -2767,10 +2770,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has all replicas of a server replicate from another, by GTID
+      summary: Points all replicas of a server to another replication source, by GTID
       tags:
       - changes
   "/match-up-replicas/{host}/{port}":
@@ -2792,10 +2795,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the replicas of a server replicate from its source
+      summary: Moves the replicas of a server up to that server's source
       tags:
       - changes
   "/match-up/{host}/{port}":
@@ -2816,10 +2819,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica replicate from the source of its source
+      summary: Moves a replica up one level, to the source of its source
       tags:
       - changes
   "/match/{host}/{port}/{below}/{below_port}":
@@ -2842,10 +2845,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/move-below-gtid/{host}/{port}/{below}/{below_port}":
@@ -2868,10 +2871,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/move-below/{host}/{port}/{below}/{below_port}":
@@ -2894,10 +2897,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/move-equivalent/{host}/{port}/{below}/{below_port}":
@@ -2920,10 +2923,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/move-gtid/{host}/{port}/{below}/{below_port}":
@@ -2946,10 +2949,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/move-replicas-gtid/{host}/{port}/{below}/{below_port}":
@@ -2973,10 +2976,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has all replicas of a server replicate from another, by GTID
+      summary: Points all replicas of a server to another replication source, by GTID
       tags:
       - changes
   "/move-up-replicas/{host}/{port}":
@@ -2998,10 +3001,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the replicas of a server replicate from its source
+      summary: Moves the replicas of a server up to that server's source
       tags:
       - changes
   "/move-up/{host}/{port}":
@@ -3022,10 +3025,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica replicate from the source of its source
+      summary: Moves a replica up one level, to the source of its source
       tags:
       - changes
   /problems:
@@ -3039,7 +3042,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Servers with a problem
@@ -3058,7 +3061,7 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: Servers with a problem
@@ -3083,10 +3086,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Removes the binary logs of a server that are older than one
+      summary: Purges the binary logs of a server that are older than the given log
       tags:
       - changes
   /raft-add-peer:
@@ -3095,7 +3098,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-add-peer does nothing here: a Lease decides who leads; raft-yield-hint has another replica lead"
+      summary: "raft-add-peer is not supported: the leader is elected with a Kubernetes Lease, not Raft; use raft-yield-hint to change the leader"
       tags:
       - changes
   /raft-follower-health-report:
@@ -3104,7 +3107,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-follower-health-report does nothing here: a Lease decides who leads; raft-yield-hint has another replica lead"
+      summary: "raft-follower-health-report is not supported: the leader is elected with a Kubernetes Lease, not Raft; use raft-yield-hint to change the leader"
       tags:
       - changes
   /raft-health:
@@ -3116,10 +3119,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "healthy: a Lease does what raft did"
+      summary: Returns healthy if an operator replica holds the leader Lease
       tags:
       - reads
   /raft-leader:
@@ -3131,10 +3134,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The replica of the operator that leads
+      summary: The pod name of the leader
       tags:
       - reads
   /raft-peers:
@@ -3143,7 +3146,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-peers does nothing here: status tells who leads, and kubectl get pods which replicas there are"
+      summary: "raft-peers is not supported: use status to find the leader, and kubectl get pods to list the operator replicas"
       tags:
       - reads
   /raft-remove-peer:
@@ -3152,7 +3155,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-remove-peer does nothing here: a Lease decides who leads; raft-yield-hint has another replica lead"
+      summary: "raft-remove-peer is not supported: the leader is elected with a Kubernetes Lease, not Raft; use raft-yield-hint to change the leader"
       tags:
       - changes
   /raft-snapshot:
@@ -3161,7 +3164,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-snapshot does nothing here: a Lease decides who leads; raft-yield-hint has another replica lead"
+      summary: "raft-snapshot is not supported: the leader is elected with a Kubernetes Lease, not Raft; use raft-yield-hint to change the leader"
       tags:
       - changes
   /raft-state:
@@ -3173,10 +3176,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Leader or Follower
+      summary: "The role of this operator replica: Leader or Follower"
       tags:
       - reads
   /raft-status:
@@ -3185,7 +3188,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "raft-status does nothing here: status tells who leads, and kubectl get pods which replicas there are"
+      summary: "raft-status is not supported: use status to find the leader, and kubectl get pods to list the operator replicas"
       tags:
       - reads
   "/raft-yield-hint/{replica}":
@@ -3203,10 +3206,12 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has another replica of the operator lead, at best one with this in its name
+      summary: >-
+        Transfers leadership to another operator replica, preferably one whose name
+        contains the given text
       tags:
       - changes
   "/raft-yield/{replica}":
@@ -3224,10 +3229,12 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has another replica of the operator lead, at best one with this in its name
+      summary: >-
+        Transfers leadership to another operator replica, preferably one whose name
+        contains the given text
       tags:
       - changes
   "/reattach-replica-master-host/{host}/{port}":
@@ -3248,10 +3255,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/reattach-replica/{host}/{port}":
@@ -3272,10 +3279,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   "/recently-active-cluster-recovery/{hint}":
@@ -3291,10 +3298,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Recoveries of a cluster that hold back the next
+      summary: Recoveries of a cluster whose cooldown has not ended
       tags:
       - reads
   "/recently-active-instance-recovery/{host}/{port}":
@@ -3311,10 +3318,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Recovery"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Recoveries after failures of a server that hold back the next
+      summary: Recoveries of a failed server whose cooldown has not ended
       tags:
       - reads
   "/recover-lite/{host}/{port}":
@@ -3336,10 +3343,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Key"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Does now what Baton would do about a dead server
+      summary: Starts the recovery of a dead server immediately
       tags:
       - changes
   "/recover-lite/{host}/{port}/{to}/{to_port}":
@@ -3363,10 +3370,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Key"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Does now what Baton would do about a dead server
+      summary: Starts the recovery of a dead server immediately
       tags:
       - changes
   "/recover/{host}/{port}":
@@ -3388,10 +3395,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Key"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Does now what Baton would do about a dead server
+      summary: Starts the recovery of a dead server immediately
       tags:
       - changes
   "/recover/{host}/{port}/{to}/{to_port}":
@@ -3415,10 +3422,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Key"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Does now what Baton would do about a dead server
+      summary: Starts the recovery of a dead server immediately
       tags:
       - changes
   /reelect:
@@ -3434,10 +3441,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has another replica of the operator lead
+      summary: Transfers leadership to another operator replica
       tags:
       - changes
   "/refresh/{host}/{port}":
@@ -3456,10 +3463,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "The same, briefly: Baton looks all the time"
+      summary: Returns the address of a known server; Baton probes all servers continuously
       tags:
       - changes
   "/register-candidate/{host}/{port}/{rule}":
@@ -3479,10 +3486,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives a server a promotion rule, for an hour
+      summary: Sets the promotion rule of a server for an hour
       tags:
       - changes
   /register-hostname-unresolve:
@@ -3491,7 +3498,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "register-hostname-unresolve does nothing here: replicas are given the names by which the MysqlCluster knows their sources"
+      summary: "register-hostname-unresolve is not supported: replicas connect to their source by the address that the MysqlCluster uses for it"
       tags:
       - changes
   /regroup-replicas-bls:
@@ -3500,7 +3507,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "regroup-replicas-bls does nothing here: servers are moved by GTID: relocate does it"
+      summary: "regroup-replicas-bls is not supported: Baton moves replicas only by GTID; use relocate"
       tags:
       - changes
   "/regroup-replicas-gtid/{host}/{port}":
@@ -3521,10 +3528,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives the replicas of a server to the most advanced of them
+      summary: Makes the most advanced replica of a server the source of its other replicas
       tags:
       - changes
   "/regroup-replicas-pgtid/{host}/{port}":
@@ -3545,10 +3552,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives the replicas of a server to the most advanced of them
+      summary: Makes the most advanced replica of a server the source of its other replicas
       tags:
       - changes
   "/regroup-replicas/{host}/{port}":
@@ -3569,10 +3576,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives the replicas of a server to the most advanced of them
+      summary: Makes the most advanced replica of a server the source of its other replicas
       tags:
       - changes
   /reload-cluster-alias:
@@ -3588,10 +3595,10 @@ paths:
                 - properties:
                     Details:
                       type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: names of clusters count at once"
+      summary: "Has no effect: cluster aliases take effect immediately"
       tags:
       - changes
   /reload-configuration:
@@ -3609,12 +3616,12 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: >-
-        Applies settings of orchestrator where the operator reads such files; resources
-        count by themselves
+        Applies an orchestrator configuration file, if the operator is configured to
+        read such files
       tags:
       - changes
   "/relocate-replicas/{host}/{port}/{below}/{below_port}":
@@ -3638,10 +3645,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has all replicas of a server replicate from another, by GTID
+      summary: Points all replicas of a server to another replication source, by GTID
       tags:
       - changes
   "/relocate/{host}/{port}/{below}/{below_port}":
@@ -3664,10 +3671,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   /replication-analysis:
@@ -3685,10 +3692,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Entry"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What is wrong, by server
+      summary: Failures and topology warnings, by server
       tags:
       - reads
   /replication-analysis-changelog:
@@ -3701,10 +3708,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: Events of the MysqlCluster and metrics tell what was wrong and when"
+      summary: "Always returns an empty list: see the Events of the MysqlCluster and the metrics for past problems"
       tags:
       - reads
   "/replication-analysis/instance/{host}/{port}":
@@ -3725,10 +3732,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Entry"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What is wrong, by server
+      summary: Failures and topology warnings, by server
       tags:
       - reads
   "/replication-analysis/{hint}":
@@ -3748,10 +3755,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Entry"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: What is wrong, by server
+      summary: Failures and topology warnings, by server
       tags:
       - reads
   "/repoint-replicas/{host}/{port}":
@@ -3773,10 +3780,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Instance"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the replicas of a server connect to it anew
+      summary: Restarts replication on the replicas of a server
       tags:
       - changes
   "/repoint/{host}/{port}/{below}/{below_port}":
@@ -3799,10 +3806,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server replicate from another, by GTID
+      summary: Points a server to another replication source, by GTID
       tags:
       - changes
   /reset-hostname-resolve-cache:
@@ -3818,10 +3825,10 @@ paths:
                 - properties:
                     Details:
                       type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: no names are kept"
+      summary: "Has no effect: Baton has no hostname resolve cache"
       tags:
       - changes
   "/reset-replica/{host}/{port}":
@@ -3842,10 +3849,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Stops a replica, which forgets its source
+      summary: Stops replication on a replica and removes its source
       tags:
       - changes
   "/resolve/{host}/{port}":
@@ -3864,10 +3871,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The server that a name means, if it answers
+      summary: Resolves a name to a known server; fails if the server's port does not respond
       tags:
       - reads
   "/restart-replica-statements/{host}/{port}":
@@ -3889,12 +3896,10 @@ paths:
                       items:
                         type: string
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: >-
-        The statements that stop a replica, and those that start it again; Baton runs
-        none of them
+      summary: Returns the statements that stop and restart replication, without executing them
       tags:
       - reads
   "/restart-replica/{host}/{port}":
@@ -3915,10 +3920,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica connect to its source anew
+      summary: Restarts replication on a replica
       tags:
       - changes
   /routed-leader-check:
@@ -3930,10 +3935,10 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "OK: every replica answers, and need not ask the leader"
+      summary: Always returns OK, because every operator replica handles requests itself
       tags:
       - reads
   /search:
@@ -3949,10 +3954,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers of which some name has a text
+      summary: Searches servers by address, alias, version, cluster name or server_id
       tags:
       - reads
   "/search/{text}":
@@ -3968,10 +3973,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Instance"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers of which some name has a text
+      summary: Searches servers by address, alias, version, cluster name or server_id
       tags:
       - reads
   /seeds:
@@ -3984,10 +3989,10 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: there are no agents on database servers"
+      summary: "Always returns an empty list: Baton has no agents on database servers"
       tags:
       - reads
   "/set-cluster-alias/{hint}":
@@ -4006,10 +4011,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives a cluster another name
+      summary: Sets or removes the alias of a cluster
       tags:
       - changes
   "/set-read-only/{host}/{port}":
@@ -4030,10 +4035,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a server refuse writes
+      summary: Makes a server read-only
       tags:
       - changes
   "/set-writeable/{host}/{port}":
@@ -4054,10 +4059,12 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the primary accept writes again, once nobody can have more than it
+      summary: >-
+        Makes the primary writable, once no other server can have transactions that it
+        lacks
       tags:
       - changes
   "/skip-query/{host}/{port}":
@@ -4078,10 +4085,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica go on without the transaction at which it stopped
+      summary: Skips the transaction at which a replica's applier thread stopped
       tags:
       - changes
   /snapshot-topologies:
@@ -4090,7 +4097,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "snapshot-topologies does nothing here: no history of topologies is kept; audit-recovery tells what was changed"
+      summary: "snapshot-topologies is not supported: Baton keeps no topology history; use audit-recovery to list past recoveries"
       tags:
       - changes
   "/start-replica/{host}/{port}":
@@ -4111,10 +4118,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica replicate again
+      summary: Starts replication on a replica
       tags:
       - changes
   /status:
@@ -4130,10 +4137,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Status"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Who answers, and who leads
+      summary: The health of this operator replica, and the name of the leader
       tags:
       - reads
   "/stop-replica-nice/{host}/{port}":
@@ -4154,10 +4161,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Stops a replica, which keeps its source
+      summary: Stops replication on a replica and keeps its source
       tags:
       - changes
   "/stop-replica/{host}/{port}":
@@ -4178,10 +4185,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Stops a replica, which keeps its source
+      summary: Stops replication on a replica and keeps its source
       tags:
       - changes
   /submit-masters-to-kv-stores:
@@ -4199,10 +4206,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Pair"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The keys in Consul that lead to primaries; Baton writes them by itself
+      summary: The Consul keys that point to primaries; Baton updates them automatically
       tags:
       - changes
   "/submit-masters-to-kv-stores/{hint}":
@@ -4222,10 +4229,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Pair"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The keys in Consul that lead to primaries; Baton writes them by itself
+      summary: The Consul keys that point to primaries; Baton updates them automatically
       tags:
       - changes
   "/submit-pool-instances/{pool}":
@@ -4244,10 +4251,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the list of servers in a pool, for an hour
+      summary: Replaces the servers of a pool; the pool expires after an hour
       tags:
       - changes
   "/tag-value/{host}/{port}":
@@ -4263,7 +4270,7 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The value of a tag
@@ -4282,7 +4289,7 @@ paths:
             application/json:
               schema:
                 type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The value of a tag
@@ -4305,10 +4312,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives a server a tag
+      summary: Sets a tag on a server
       tags:
       - changes
   "/tag/{host}/{port}/{name}/{value}":
@@ -4329,10 +4336,10 @@ paths:
                 - properties:
                     Details:
                       $ref: "#/components/schemas/Key"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Gives a server a tag
+      summary: Sets a tag on a server
       tags:
       - changes
   /tagged:
@@ -4348,10 +4355,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Key"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Servers that have all of some tags
+      summary: Servers that match all of the given tags
       tags:
       - reads
   "/tagged/{host}/{port}":
@@ -4369,10 +4376,10 @@ paths:
                 items:
                   $ref: "#/components/schemas/Key"
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The same for one server
+      summary: The server, if it matches all of the given tags
       tags:
       - reads
   "/tags/{host}/{port}":
@@ -4389,7 +4396,7 @@ paths:
                 items:
                   type: string
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
       summary: The tags of a server
@@ -4413,10 +4420,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has a replica change places with its source, which is not the primary
+      summary: Swaps a replica with its source, which must not be the primary
       tags:
       - changes
   "/take-siblings/{host}/{port}":
@@ -4437,10 +4444,10 @@ paths:
                       anyOf:
                       - $ref: "#/components/schemas/Instance"
                       - type: "null"
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the other replicas of its source replicate from a replica
+      summary: Moves the siblings of a replica below that replica
       tags:
       - changes
   "/topology-tabulated/{hint}":
@@ -4458,10 +4465,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The same in columns
+      summary: The replication topology of a cluster as text, in columns
       tags:
       - reads
   "/topology-tabulated/{host}/{port}":
@@ -4480,10 +4487,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The same in columns
+      summary: The replication topology of a cluster as text, in columns
       tags:
       - reads
   "/topology-tags/{hint}":
@@ -4501,10 +4508,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The same with the tags of each server
+      summary: The replication topology of a cluster as text, with each server's tags
       tags:
       - reads
   "/topology-tags/{host}/{port}":
@@ -4523,10 +4530,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The same with the tags of each server
+      summary: The replication topology of a cluster as text, with each server's tags
       tags:
       - reads
   "/topology/{hint}":
@@ -4544,10 +4551,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The tree of a cluster as text
+      summary: The replication topology of a cluster as text
       tags:
       - reads
   "/topology/{host}/{port}":
@@ -4566,10 +4573,10 @@ paths:
                 - properties:
                     Details:
                       type: string
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: The tree of a cluster as text
+      summary: The replication topology of a cluster as text
       tags:
       - reads
   /untag-all:
@@ -4589,10 +4596,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Key"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes a tag from all servers
+      summary: Removes a tag from all servers
       tags:
       - changes
   "/untag/{host}/{port}":
@@ -4614,10 +4621,10 @@ paths:
                       items:
                         $ref: "#/components/schemas/Key"
                       type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: Takes a tag from a server
+      summary: Removes a tag from a server
       tags:
       - changes
   /write-buffer-metrics-aggregated:
@@ -4626,7 +4633,7 @@ paths:
       responses:
         default:
           $ref: "#/components/responses/Error"
-      summary: "write-buffer-metrics-aggregated does nothing here: metrics are for Prometheus, at /metrics of another port"
+      summary: "write-buffer-metrics-aggregated is not supported: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - changes
   /write-buffer-metrics-raw:
@@ -4639,65 +4646,67 @@ paths:
               schema:
                 items: true
                 type: array
-          description: Done
+          description: Success
         default:
           $ref: "#/components/responses/Error"
-      summary: "Nothing: metrics are for Prometheus, at /metrics of another port"
+      summary: "Always returns an empty list: scrape the Prometheus metrics at /metrics on the operator's metrics port"
       tags:
       - reads
 components:
   parameters:
     alias:
-      description: "The other name; empty: its own again"
+      description: New alias of the cluster; an empty value removes the alias
       in: query
       name: alias
       required: false
       schema:
         type: string
     below:
-      description: Host of the server that is to be the source
+      description: Host of the new replication source
       in: path
       name: below
       required: true
       schema:
         type: string
     below_port:
-      description: Port of that server
+      description: Port of the server that the preceding parameter names
       in: path
       name: below_port
       required: true
       schema:
         type: integer
     binlog:
-      description: The binary log to go on to; by default the next
+      description: Binary log to rotate to; by default the next one
       in: query
       name: binlog
       required: false
       schema:
         type: string
     code:
-      description: HTTP status of a replica of the operator that does not lead
+      description: HTTP status to return if this operator replica is not the leader
       in: path
       name: code
       required: true
       schema:
         type: integer
     comment:
-      description: Why; has to be there
+      description: Comment to record with the acknowledgment; required
       in: query
       name: comment
       required: false
       schema:
         type: string
     config:
-      description: Name of a file with settings of orchestrator
+      description: Name of an orchestrator configuration file
       in: query
       name: config
       required: false
       schema:
         type: string
     hint:
-      description: "A cluster: its name, or host:port of one of its servers; to read, a part of that will do"
+      description: >-
+        Name of a cluster, or host:port of one of its servers; read calls also accept a
+        unique part of an address
       in: path
       name: hint
       required: true
@@ -4711,28 +4720,28 @@ components:
       schema:
         type: string
     id:
-      description: The number that lists tell
+      description: Numeric ID of a recovery or maintenance, as returned by the list calls
       in: path
       name: id
       required: true
       schema:
         type: integer
     instances:
-      description: Servers, with commas between them; without a port 3306 is meant
+      description: Comma-separated servers; the default port is 3306
       in: query
       name: instances
       required: false
       schema:
         type: string
     length:
-      description: "For how long: 30s, 10m, 2h, 3d or 1w"
+      description: Duration, such as 30s, 10m, 2h, 3d or 1w
       in: path
       name: length
       required: true
       schema:
         type: string
     log:
-      description: The oldest binary log that stays
+      description: Oldest binary log to keep
       in: path
       name: log
       required: true
@@ -4746,21 +4755,21 @@ components:
       schema:
         type: string
     owner:
-      description: Who wants it
+      description: Owner of the downtime or maintenance
       in: path
       name: owner
       required: true
       schema:
         type: string
     page:
-      description: Which 20 entries; the first are 0
+      description: Page number, starting at 0; a page has 20 entries
       in: path
       name: page
       required: true
       schema:
         type: integer
     pattern:
-      description: "Only replicas whose host:port it matches: a regular expression"
+      description: Regular expression that selects replicas by host:port
       in: query
       name: pattern
       required: false
@@ -4774,56 +4783,56 @@ components:
       schema:
         type: string
     port:
-      description: Port of that server
+      description: Port of the server that the preceding parameter names
       in: path
       name: port
       required: true
       schema:
         type: integer
     q:
-      description: The statement that the threads are to be stopped for
+      description: SQL statement that requires stopped replication threads
       in: query
       name: q
       required: false
       schema:
         type: string
     reason:
-      description: Why
+      description: Reason for the downtime or maintenance
       in: path
       name: reason
       required: true
       schema:
         type: string
     replica:
-      description: A part of the name of a pod of the operator
+      description: Part of the name of an operator pod
       in: path
       name: replica
       required: true
       schema:
         type: string
     rule:
-      description: must, prefer, neutral, prefer_not or must_not
+      description: "Promotion rule: must, prefer, neutral, prefer_not or must_not"
       in: path
       name: rule
       required: true
       schema:
         type: string
     s:
-      description: A part of a name, an address or a version
+      description: Text to search for in names, addresses and versions
       in: query
       name: s
       required: false
       schema:
         type: string
     seconds:
-      description: "How far it is to lag behind; 0: not on purpose"
+      description: Replication delay in seconds; 0 removes the delay
       in: path
       name: seconds
       required: true
       schema:
         type: integer
     skipProcesses:
-      description: "true: without hooks"
+      description: If true, hooks are skipped
       in: query
       name: skipProcesses
       required: false
@@ -4831,29 +4840,29 @@ components:
         type: string
     tag:
       description: >-
-        name or name=value; tagged takes several with commas between them, and ~ before
-        one that is not to be there
+        Tag as name or name=value; the tagged call accepts a comma-separated list, in
+        which ~ negates a tag
       in: query
       name: tag
       required: false
       schema:
         type: string
     text:
-      description: A part of a name, an address or a version
+      description: Text to search for in names, addresses and versions
       in: path
       name: text
       required: true
       schema:
         type: string
     to:
-      description: Host of the server that is to be the primary
+      description: Host of the server to promote
       in: path
       name: to
       required: true
       schema:
         type: string
     to_port:
-      description: Port of that server
+      description: Port of the server that the preceding parameter names
       in: path
       name: to_port
       required: true
@@ -4867,7 +4876,7 @@ components:
       schema:
         type: string
     unacknowledged:
-      description: "true: only those of which nobody took note"
+      description: If true, only unacknowledged recoveries are listed
       in: query
       name: unacknowledged
       required: false
@@ -4886,7 +4895,9 @@ components:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
-      description: Why not, as the message; only leader-check has a text alone
+      description: >-
+        Error, with the reason in Message; only leader-check returns a plain string
+        instead
   schemas:
     ActiveNode:
       description: >-

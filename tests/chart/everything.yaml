@@ -227,7 +227,7 @@ rules:
     verbs: [patch]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlfleets]
-    verbs: [get, list]
+    verbs: [get, list, watch]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters]
     verbs: [create, delete]

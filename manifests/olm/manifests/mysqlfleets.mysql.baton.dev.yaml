@@ -180,7 +180,7 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: exactly one of sql, http and seeds must be given
+                - message: exactly one of sql, http and seeds must be set
                   rule: "[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1"
               template:
                 description: >-
@@ -282,7 +282,9 @@ spec:
         title: MysqlFleet
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must not be longer than 63 characters: it is a label of its clusters"
+        - message: >-
+            metadata.name must not be longer than 63 characters, because it is used as a
+            label value on the fleet's MysqlClusters
           rule: self.metadata.name.size() <= 63
     served: true
     storage: true

@@ -105,7 +105,7 @@ spec:
             - clusterName
             type: object
             x-kubernetes-validations:
-            - message: "spec is immutable: make a new MysqlSwitchover"
+            - message: spec is immutable; create a new MysqlSwitchover
               rule: self == oldSelf
             - message: deadline must be after notBefore
               rule: "!has(self.notBefore) || !has(self.deadline) || self.notBefore < self.deadline"

@@ -1,4 +1,4 @@
-# Output of `baton import` for the files in tests/import.
+# What `baton import` makes of the files in tests/import.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:
