@@ -32,22 +32,22 @@ use super::{
 /// An event for the election state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// The sleep has ended, or the caller has a reason to check the Lease early.
+    /// The sleep between election attempts has ended, or the caller has a reason to check the Lease early.
     Tick,
     /// The Lease was read; `None` if it does not exist.
     Observed(Option<Record>),
-    /// The write succeeded and produced this version of the Lease.
+    /// The write to the Lease succeeded and produced this version.
     Wrote(Version),
     /// The write was rejected because the Lease was changed, deleted or created since it was read.
     Conflict,
-    /// The request failed or timed out. A write may have been applied, or may still be applied later.
+    /// The request for the Lease failed or timed out. A write may have been applied, or may still be applied later.
     Failed,
     /// Graceful shutdown, after all of this process's work as leader has ended. A request in flight is abandoned, and
     /// its response must not be passed in.
     Shutdown,
 }
 
-/// The next operation for the caller to perform.
+/// The next operation that the election state machine asks its caller to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// Read the Lease from the API server, bypassing any cache.
@@ -103,22 +103,23 @@ pub enum Lost {
 /// differences. All other code calls [`Election::step`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Election {
-    /// Holder identity, unique to this run of the process.
+    /// This process's `holderIdentity`. A restarted process has a different one.
     pub me: String,
     /// Lease duration, renew deadline and retry period.
     pub timing: Timing,
-    /// Lifecycle stage.
+    /// Whether this process is taking part in the election, is releasing the Lease, or has stopped.
     pub stage: Stage,
     /// Last known state of the Lease; `None` before the first read.
     pub seen: Option<Seen>,
     /// Whether the last known state of the Lease (`seen`) may be outdated, because a write conflicted or its outcome is
     /// unknown.
     pub unsure: bool,
-    /// Request in flight.
+    /// The request for the Lease that is in flight to the API server.
     pub call: Call,
-    /// Start of the current attempt. The next attempt starts one retry period later.
+    /// Start of the current attempt to acquire, renew or release the Lease. The next attempt starts one retry period
+    /// later.
     pub round: Mono,
-    /// Whether this attempt has already reread the Lease after a conflict.
+    /// Whether the current election attempt has already reread the Lease after a write conflict.
     pub reread: bool,
     /// End of this process's leadership. See [`Election::leader_until`].
     pub leader_until: Option<Mono>,
@@ -129,7 +130,7 @@ pub struct Election {
 pub struct Seen {
     /// The Lease; `None` if it does not exist.
     pub record: Option<Record>,
-    /// Time at which this process first saw this state, which is after the change itself.
+    /// Time at which this process first saw this state of the Lease, which is after the change itself.
     pub since: Mono,
 }
 
@@ -140,22 +141,22 @@ pub enum Stage {
     Running,
     /// Releasing the Lease, until this deadline at the latest.
     Releasing(Mono),
-    /// Stopped.
+    /// The process has left the election.
     Ended,
 }
 
 /// The request in flight to the API server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Call {
-    /// No request.
+    /// No request is in flight.
     None,
     /// The Lease is being read.
     Read,
     /// The Lease is being written.
     Write {
-        /// Time at which the write was issued, before it was sent.
+        /// Time at which the write to the Lease was issued, before it was sent.
         started: Mono,
-        /// Content being written.
+        /// Content being written to the Lease.
         claim: Claim,
     },
 }
@@ -227,7 +228,8 @@ impl Election {
         }
     }
 
-    /// Starts an attempt. The holder renews with a single update. Any other process reads the Lease first.
+    /// Starts an election attempt. The holder renews the Lease with a single update. Any other process reads the Lease
+    /// first.
     fn attempt(&mut self, now: Mono) -> Effect {
         self.round = now;
         self.reread = false;
@@ -320,7 +322,7 @@ impl Election {
         }
         let from = if holds(Rule::Validity) { started } else { now.plus_ms(self.timing.deadline_ms()) };
         let until = from.plus_ms(self.timing.deadline_ms());
-        // A response that arrives after the validity it would grant does not make this process the leader. The next
+        // A renewal whose response arrives after the renew deadline does not make this process the leader. The next
         // renewal may.
         if until > now {
             self.leader_until = Some(until);
@@ -328,7 +330,7 @@ impl Election {
         self.sleep(now)
     }
 
-    /// Sleeps until the next attempt or the end of leadership, whichever comes first.
+    /// Sleeps until the next election attempt or the end of leadership, whichever comes first.
     fn sleep(&mut self, now: Mono) -> Effect {
         if matches!(self.stage, Stage::Releasing(until) if now >= until) {
             return self.end(Outcome::Unreleased);

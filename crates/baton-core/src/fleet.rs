@@ -20,9 +20,9 @@ use super::{
 /// One inventory row, which describes one server of a cluster. Maps column names to values.
 pub type Row = BTreeMap<String, String>;
 
-/// Maximum number of rows that are read.
+/// Maximum number of inventory rows that are read.
 pub const ROWS_MAX: usize = 10_000;
-/// Maximum number of problem messages that are kept. Further problems are only counted.
+/// Maximum number of messages about inventory problems that are kept. Further problems are only counted.
 pub const PROBLEMS_MAX: usize = 20;
 
 /// One server listed in an inventory.
@@ -45,7 +45,7 @@ pub struct Listed {
     pub name: String,
     /// DNS domain of the cluster.
     pub domain: Option<String>,
-    /// The listed servers. Discovery may find more.
+    /// The cluster's servers in the inventory. Discovery may find more.
     pub servers: Vec<Seed>,
 }
 
@@ -54,13 +54,13 @@ pub struct Listed {
 pub struct Inventory {
     /// Clusters by the name of their `MysqlCluster` object.
     pub clusters: BTreeMap<String, Listed>,
-    /// The first rows that cannot be used, each with the reason.
+    /// Messages about the first inventory rows that cannot be used, each with the reason.
     pub problems: Vec<String>,
     /// Number of problems beyond the first [`PROBLEMS_MAX`].
     pub more_problems: usize,
     /// Parts of the input that were ignored or guessed, such as unknown columns.
     pub warnings: Vec<String>,
-    /// The reason why rows are missing, if the source has more than it returned.
+    /// The reason why the inventory is incomplete, if its source has more rows than it returned.
     pub partial: Option<String>,
 }
 
@@ -127,28 +127,28 @@ pub struct Prune {
     /// Delay between a cluster's disappearance from the inventory and its removal, in milliseconds. `None` disables
     /// pruning.
     pub after_ms: Option<u64>,
-    /// Whether to keep the objects of clusters that are not ready.
+    /// Whether to keep the `MysqlCluster` of an unlisted cluster while that cluster is not ready.
     pub keep_when_down: bool,
-    /// Maximum share of missing clusters, in percent. Nothing is pruned while more are missing.
+    /// Maximum share of the fleet's clusters that may be missing from the inventory, in percent. Nothing is pruned
+    /// while more are missing.
     pub max_share: u32,
 }
 
-/// The pruning decision for the objects whose clusters are not listed.
+/// The pruning decision for the `MysqlCluster` objects that the inventory no longer lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PruneDecision {
-    /// For each missing cluster, the time since which it has been continuously missing.
+    /// For each cluster that the inventory no longer lists, the time since which it has been continuously missing.
     pub missing: BTreeMap<String, Mono>,
-    /// Names of the objects to delete.
+    /// Names of the `MysqlCluster` objects to delete.
     pub remove: BTreeSet<String>,
     /// The reason why pruning is suspended although clusters are missing. A suspension restarts the pruning delay.
     pub held: Option<String>,
 }
 
-/// Decides which objects to prune.
+/// Decides which of a fleet's `MysqlCluster` objects to delete because the inventory no longer lists them.
 ///
-/// `present` maps the name of each of the fleet's objects to whether its cluster is ready. `missing` is the field of
-/// that name from the previous decision. `problem_count` is the number of problems found while reading and applying the
-/// inventory.
+/// `present` maps the name of each object to whether its cluster is ready. `missing` is the field of that name from the
+/// previous decision. `problem_count` is the number of problems found while reading and applying the inventory.
 #[must_use]
 pub fn decide_pruning(
     inventory: &Inventory,

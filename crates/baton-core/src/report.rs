@@ -1,4 +1,5 @@
-//! Information for users: the status of a cluster, predictions of a failover, and warnings about the spec.
+//! Information for users and other systems: the status of a cluster, failover predictions, warnings about the spec and
+//! Consul keys. Also escapes and redacts text before it is shown.
 
 pub mod consul_keys;
 pub mod live;

@@ -1,4 +1,4 @@
-//! Builders of snapshots and records for tests.
+//! Builders of cluster snapshots and recovery records for tests.
 
 pub mod record;
 pub mod snapshot;

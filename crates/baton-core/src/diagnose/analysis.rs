@@ -54,7 +54,7 @@ pub struct Analysis {
     pub since: Option<Mono>,
     /// The observations that support the diagnosis.
     pub evidence: Vec<Evidence>,
-    /// The automatic action that is allowed. Never stronger than the one that the code's table row allows.
+    /// The automatic action that this diagnosis allows. Never stronger than the action in [`Code::row`].
     pub act: Act,
     /// Whether this is a structural weakness rather than a failure.
     pub structure: bool,

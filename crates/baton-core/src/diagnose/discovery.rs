@@ -66,7 +66,7 @@ pub fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr)
 }
 
 /// Whether discovery added the address before `discovery.networks` excluded it, and no server has responded there.
-/// Further probes would keep sending the password to that address.
+/// Further probes would keep sending Baton's MySQL password to that address.
 fn is_excluded_unseen(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
     let never_seen = snapshot.servers.get(addr).is_some_and(|state| !state.named && state.last.is_none());
     never_seen
@@ -212,8 +212,8 @@ fn neighbors(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     named.filter(|addr| admitted(policy, addr)).collect()
 }
 
-/// The unknown source of a server. Of several channels only one can be this cluster's, so none is followed while that
-/// is ambiguous.
+/// Returns the address of a server's source if Baton does not know it yet. Returns nothing if the server has several
+/// active channels, because only one of them can belong to this cluster.
 fn sources(snapshot: &Snapshot, policy: &Policy, seen: &Observation) -> Vec<ServerAddr> {
     let ignored = |channel: &Channel| channel.source.as_ref().is_some_and(|source| policy.discovery.ignores(source));
     let mut channels: Vec<_> = seen.channels.iter().filter(|channel| !ignored(channel)).collect();

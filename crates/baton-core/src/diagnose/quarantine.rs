@@ -32,7 +32,8 @@ use crate::{
 /// exported, in milliseconds. A growing set would cause repeated status writes and exports.
 const STEADY_MS: u64 = 30_000;
 
-/// Returns all quarantined servers, ordered by address. `last` is the latest failover.
+/// Returns the servers that are quarantined because of errant transactions, ordered by address. `last` is the latest
+/// failover.
 #[must_use]
 pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>) -> Vec<Quarantined> {
     let Some((primary, own)) = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get_key_value(addr)) else {

@@ -14,10 +14,10 @@ use crate::{
     report::status::{Quarantined, Role},
 };
 
-/// Fraction of the lag limit that an excluded replica must get back to before it is included again.
+/// Fraction of the lag limit that a replica's lag must fall to before the replica serves reads again.
 const READMIT_SHARE: f64 = 0.5;
-/// Time for which an unresponsive replica stays included, in milliseconds. A replica that refuses connections is
-/// excluded at once.
+/// Time for which an unresponsive replica stays among the read replicas, in milliseconds. A replica that refuses
+/// connections is removed at once.
 const SILENT_MS: u64 = 3000;
 
 /// The inputs for choosing read replicas.

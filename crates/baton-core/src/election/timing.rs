@@ -41,9 +41,9 @@ pub enum TimingError {
 }
 
 impl Timing {
-    /// The default. A failed leader is replaced within 3.4 s.
+    /// The default election timing. A failed leader is replaced within 3.4 s.
     pub const FAST: Self = Self { lease_ms: 3_000, deadline_ms: 2_000, retry_ms: 400 };
-    /// For API servers that are slow or far away.
+    /// Election timing for API servers that are slow or far away.
     pub const MEDIUM: Self = Self { lease_ms: 6_000, deadline_ms: 4_000, retry_ms: 1_000 };
     /// The defaults of client-go's leader election, which most controllers use.
     pub const SLOW: Self = Self { lease_ms: 15_000, deadline_ms: 10_000, retry_ms: 2_000 };

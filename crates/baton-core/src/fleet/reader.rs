@@ -8,7 +8,7 @@ use super::{
 };
 use crate::model::id::ServerAddr;
 
-/// Maximum number of ignored columns that the warning names.
+/// Maximum number of unknown inventory columns that the warning about ignored columns names.
 const IGNORED_MAX: usize = 20;
 
 /// The inventory has more than [`ROWS_MAX`] rows.
@@ -16,7 +16,7 @@ const IGNORED_MAX: usize = 20;
 #[error("the inventory has more than the limit of {ROWS_MAX} rows; split it among several fleets")]
 pub struct TooManyRows;
 
-/// The rows of one cluster so far.
+/// One cluster, merged from the inventory rows read so far.
 #[derive(Debug)]
 struct Cluster {
     name: String,
@@ -30,11 +30,12 @@ pub struct Reader {
     rows: usize,
     /// Clusters by the name of their `MysqlCluster` object.
     clusters: BTreeMap<String, Cluster>,
-    /// For each server, the `MysqlCluster` name of the first row that listed it.
+    /// For each server, the `MysqlCluster` name of the first inventory row that listed it.
     owners: BTreeMap<ServerAddr, String>,
-    /// Names of the `MysqlCluster` objects with a row that cannot be used.
+    /// Names of the `MysqlCluster` objects with an inventory row that cannot be used.
     invalid: BTreeSet<String>,
-    /// The first unknown columns in alphabetical order, one more than the warning names.
+    /// The first unknown inventory columns in alphabetical order, at most `IGNORED_MAX + 1`. The extra one shows that
+    /// there are more than the warning names.
     ignored: BTreeSet<String>,
     problems: Problems,
 }
@@ -140,7 +141,7 @@ fn canonical(domain: &str) -> String {
     domain.trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Completes a server that is listed twice. Two different values are an error.
+/// Merges one column of a server that the inventory lists twice. Two different values are an error.
 fn merge_value(column: &str, known: &mut Option<String>, new: Option<String>) -> Result<(), String> {
     let Some(new) = new else { return Ok(()) };
     let known = known.get_or_insert_with(|| new.clone());

@@ -8,11 +8,11 @@ use crate::model::{
     query::{parse_rule, trim},
 };
 
-/// The columns that Baton reads.
+/// The inventory columns that Baton reads.
 pub const COLUMNS: [&str; 7] = ["name", "host", "port", "domain", "zone", "region", "promotion"];
 /// Maximum length of the name of a `MysqlCluster` object.
 const OBJECT_LEN_MAX: usize = 52;
-/// Longest zone or region, as in `MysqlCluster`.
+/// Maximum length of a zone or region name, as in `MysqlCluster`.
 const PLACE_LEN_MAX: usize = 128;
 /// Longest value of any column that Baton reads, in bytes.
 const VALUE_LEN_MAX: usize = 1024;
@@ -20,13 +20,13 @@ const VALUE_LEN_MAX: usize = 1024;
 const EXCERPT_LEN_MAX: usize = 64;
 /// Maximum number of columns that the message about a missing column lists.
 const FOUND_MAX: usize = 20;
-/// Port of a row that has none.
+/// MySQL port for an inventory row that has none.
 const PORT: u16 = 3306;
 
 /// The normalized column names of a row, with their values.
 type Cells<'a> = [(String, &'a str)];
 
-/// One usable row.
+/// One valid inventory row, parsed.
 pub(super) struct Entry {
     /// Name of the cluster's `MysqlCluster` object.
     pub(super) object: String,
@@ -35,7 +35,7 @@ pub(super) struct Entry {
     pub(super) seed: Seed,
 }
 
-/// Normalizes the name of a column.
+/// Trims an inventory column name and converts it to lower case.
 #[must_use]
 pub fn column(name: &str) -> String {
     trim(name).to_ascii_lowercase()
@@ -56,7 +56,7 @@ fn values<'a>(cells: &'a Cells<'a>, column: &'a str) -> impl Iterator<Item = &'a
     named.map(|(_, value)| trim(value)).filter(|value| !value.is_empty())
 }
 
-/// Returns the name and host of a row in parentheses, by which the user finds it.
+/// Returns the name and host of an inventory row in parentheses, to identify the row in an error message.
 pub(super) fn label(cells: &Cells<'_>) -> String {
     let [name, host] = ["name", "host"].map(|column| excerpt(values(cells, column).next().unwrap_or("?")));
     format!("({name} {host})")

@@ -87,7 +87,8 @@ pub enum Action {
     Claim {
         /// The epoch of the promotion.
         epoch: Epoch,
-        /// Time from now during which `Unfence` is allowed under this lock, in milliseconds on the server's clock.
+        /// Time from now during which the server may be made writable (`Unfence`) under this promotion lock, in
+        /// milliseconds on the server's clock.
         valid_ms: u64,
     },
     /// Stop replication, disable `super_read_only`, write the epoch row and remove the channel to the old source.
@@ -119,7 +120,7 @@ pub enum Action {
     Join {
         /// The server that is being promoted.
         source: ServerAddr,
-        /// All transactions of that server.
+        /// All transactions of the server that is being promoted.
         has: GtidSet,
     },
     /// Skip the transaction at which the applier stopped, and start the applier again.
@@ -131,19 +132,19 @@ pub enum Action {
     },
     /// Delete all binary logs of a stopped replica and replace its executed GTID set.
     ResetGtids {
-        /// The expected current set. Nothing is changed if the server has a different one.
+        /// The expected executed GTID set. Nothing is changed if the server has a different one.
         from: GtidSet,
-        /// The new set.
+        /// The new executed GTID set.
         to: GtidSet,
     },
     /// Purge the binary logs before the given file.
     PurgeBinaryLogs {
-        /// Name of the first file to keep.
+        /// Name of the first binary log file to keep.
         to: String,
     },
     /// Rotate the binary log.
     FlushBinaryLogs {
-        /// Name of the file to rotate to. `None` rotates once.
+        /// Name of the binary log file to rotate to. `None` rotates once.
         to: Option<String>,
     },
     /// Set the replication delay and start the appliers.
@@ -159,24 +160,26 @@ pub enum Action {
         /// `replica_net_timeout` in seconds.
         net_timeout_s: u64,
     },
-    /// Start the outside feed from `source`, and create its channel first if the server has none.
+    /// Start replicating from `source`, which is outside the cluster. Create the channel first if the server has none.
     StartFeed {
-        /// The feed's source.
+        /// The source outside the cluster.
         source: ServerAddr,
     },
-    /// Stop the outside feed from `source` on a former primary, and remove its channel if Baton can recreate it.
+    /// On a former primary, stop replicating from `source`, which is outside the cluster. Remove the channel if Baton
+    /// can recreate it.
     ReleaseFeed {
-        /// The feed's source.
+        /// The source outside the cluster.
         source: ServerAddr,
     },
-    /// Give replicated events the status that they had on the old primary, and start the scheduler if it ran there.
+    /// Give replicated scheduled events the status that they had on the old primary, and start the event scheduler if
+    /// it ran there.
     RestoreEvents {
-        /// The changes to make.
+        /// The scheduled events to enable or disable, and whether to start the event scheduler.
         events: Events,
     },
-    /// Disable events on a former primary, as replication would have.
+    /// Disable scheduled events on a former primary, as replication would have.
     DisableEvents {
-        /// The events that now run on the new primary.
+        /// The scheduled events that now run on the new primary.
         events: BTreeSet<EventName>,
     },
 }
@@ -185,7 +188,7 @@ impl Action {
     /// Name of [`Self::WriteEpoch`].
     pub const WRITE_EPOCH: &str = "WriteEpoch";
 
-    /// Stable name for `MysqlFailover` records, logs and metrics.
+    /// Returns the action's stable name for `MysqlFailover` records, logs and metrics.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -231,7 +234,7 @@ impl Action {
 /// A planned action on a server, with its reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedAction {
-    /// The target server.
+    /// The server to execute the action on.
     pub server: ServerAddr,
     /// The action to execute.
     pub action: Action,
@@ -275,7 +278,7 @@ pub enum ActionError {
     Locked {
         /// The server.
         server: ServerAddr,
-        /// The lock.
+        /// The lock that blocked the write.
         lock: Lock,
     },
 }

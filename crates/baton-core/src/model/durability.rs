@@ -39,11 +39,11 @@ pub struct Durability {
 }
 
 impl Durability {
-    /// Derives the guarantee from the latest probes of a primary and its replicas.
+    /// Derives the durability of commits from the semi-sync state in the latest probes of a primary and its replicas.
     ///
     /// If the primary was never probed (it failed before the operator started) and any replica is a semi-sync replica,
-    /// W is assumed to be 1. Fencing then requires stopping all semi-sync replicas. Every other server that was never
-    /// probed counts as one of them.
+    /// a commit is assumed to need one ACK. Fencing then requires stopping all semi-sync replicas. Every other server
+    /// that was never probed counts as one of them.
     #[must_use]
     pub fn found(snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let replicas = snapshot.replicas_of(primary);

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 /// An inclusive range of transaction numbers, with `1 <= first <= last`.
 type Interval = (u64, u64);
 
-/// Sorted, disjoint, non-adjacent intervals per source.
+/// Sorted, disjoint, non-adjacent intervals of transaction numbers, by GTID source.
 type Sources = BTreeMap<Arc<str>, Vec<Interval>>;
 
 /// A set of GTIDs. The default is the empty set. Clones share their data, because sets can be large and most probes
@@ -32,7 +32,7 @@ type Sources = BTreeMap<Arc<str>, Vec<Interval>>;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GtidSet {
-    /// Keyed by `uuid`, `uuid:tag`, MariaDB domain, or MariaDB `domain-server`.
+    /// Intervals of transaction numbers, keyed by `uuid`, `uuid:tag`, MariaDB domain, or MariaDB `domain-server`.
     sources: Arc<Sources>,
 }
 
@@ -222,7 +222,7 @@ impl FromStr for GtidSet {
     }
 }
 
-/// Parses a set. `is_source` accepts the names that intervals may follow.
+/// Parses a GTID set. `is_source` validates the name before the intervals, such as a server UUID.
 fn parse(text: &str, is_source: fn(&str) -> bool) -> Result<GtidSet, GtidError> {
     let error = || GtidError(text.chars().take(200).collect());
     let mut sources = Sources::new();

@@ -57,10 +57,10 @@ impl Membership {
 /// This process's knowledge of the persisted semi-sync membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MembershipState {
-    /// The membership as last read. It may be older than what this process wrote.
+    /// The semi-sync membership as last read from the cluster's status. It may be older than what this process wrote.
     pub read: Option<Membership>,
-    /// The membership that this process wrote during its current term as leader, or found in place when it was about to
-    /// write.
+    /// The semi-sync membership that this process wrote during its current term as leader, or found in place when it
+    /// was about to write.
     pub written: Option<Membership>,
     /// Servers on which this process enables semi-sync ACKs, each with the end time of that action, or `None` while it
     /// runs. A probe that began earlier may still show the old setting.
@@ -91,8 +91,9 @@ impl MembershipState {
         until.is_some_and(|until| until.is_none_or(|until| began.is_none_or(|began| began < until)))
     }
 
-    /// Stores the result of a new read. Once a read has shown this process's own write, any different value must be
-    /// newer. Another writer has then changed the membership, and it is no longer known for certain.
+    /// Stores the semi-sync membership that was just read from the cluster's status. Once a read has shown this
+    /// process's own write, any different value must be newer. Another writer has then changed the membership, and it
+    /// is no longer known for certain.
     pub fn renew(&mut self, read: Option<Membership>) {
         if self.read == self.written && read != self.written {
             self.written = None;
@@ -100,38 +101,41 @@ impl MembershipState {
         self.read = read;
     }
 
-    /// Returns the newest known membership.
+    /// Returns the newest known semi-sync membership.
     #[must_use]
     pub fn newest(&self) -> Option<&Membership> {
         self.written.as_ref().or(self.read.as_ref())
     }
 
-    /// Returns the membership to persist because pods have changed their addresses, or `None` if no update is needed.
+    /// Returns the semi-sync membership to persist because pods have changed their addresses, or `None` if no update is
+    /// needed.
     #[must_use]
     pub fn readdressed(&self) -> Option<Membership> {
         let newest = self.newest()?;
         Some(newest.readdressed(&self.moved)).filter(|here| here != newest)
     }
 
-    /// Returns whether the membership is known for certain, which means that no other process can have written a newer
-    /// one.
+    /// Returns whether the semi-sync membership is known for certain, which means that no other process can have
+    /// written a newer one.
     #[must_use]
     pub fn certain(&self) -> bool {
         self.written.is_some()
     }
 
-    /// Returns the current addresses of all replicas in the read or the written membership.
+    /// Returns the current addresses of all replicas in the semi-sync membership, as last read or as written by this
+    /// process.
     #[must_use]
     pub fn ackers(&self) -> BTreeSet<ServerAddr> {
         self.both().flat_map(|known| known.readdressed(&self.moved).ackers).collect()
     }
 
-    /// Returns the persisted addresses with their UUIDs.
+    /// Returns the addresses and UUIDs of the pods in the persisted semi-sync membership.
     pub fn uuids(&self) -> impl Iterator<Item = (&ServerAddr, &String)> {
         self.both().flat_map(|known| &known.uuids)
     }
 
-    /// Returns the lowest ACK count that the read or the written membership has for `source`.
+    /// Returns the lowest semi-sync wait count that is persisted for the primary `source`, as last read or as written
+    /// by this process.
     #[must_use]
     pub fn acks(&self, source: &ServerAddr) -> Option<u32> {
         let known = self.both().map(|known| known.readdressed(&self.moved));

@@ -11,7 +11,7 @@ pub struct Network {
     prefix_len: u32,
 }
 
-/// A text that is not a network.
+/// Error for a text that is not an IP address or a network in CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an IP address or a network such as 10.20.0.0/16 or 2001:db8::/32")]
 pub struct NetworkError(String);

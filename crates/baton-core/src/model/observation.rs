@@ -26,7 +26,7 @@ use crate::rules::{Rule, holds};
 /// The state of a server as returned by one successful probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Observation {
-    /// Time at which the response arrived.
+    /// Time at which the probe's response arrived.
     pub at: Mono,
     /// Duration of the probe, in milliseconds.
     pub took_ms: u64,
@@ -52,7 +52,8 @@ pub struct Observation {
     pub commits: Option<Commits>,
     /// Results of the user-configured queries.
     pub facts: Facts,
-    /// The latest error, if repeated attempts to open a new connection have failed.
+    /// The latest connection error, if Baton's existing connection works but repeated attempts to open a new one have
+    /// failed.
     pub refuses_new: Option<Failure>,
     /// Privileges that a failover needs and that Baton's account lacks on this server.
     pub lacks: Vec<String>,
@@ -83,13 +84,13 @@ pub struct Observation {
 pub struct Outside {
     /// Channels from another cluster, and channels left over from an earlier topology.
     pub channels: Vec<Channel>,
-    /// Executed transactions of another cluster. Always empty on the primary, whose outside feeds are part of the
-    /// cluster's history.
+    /// Executed transactions of another cluster. Always empty on the primary, because transactions that it replicates
+    /// from outside are part of the cluster's history.
     pub executed: GtidSet,
 }
 
 impl Outside {
-    /// The channels of which at least one thread runs.
+    /// Returns the channels from outside the cluster whose receiver or applier runs.
     pub fn active(&self) -> impl Iterator<Item = &Channel> {
         self.channels.iter().filter(|channel| !channel.stopped())
     }
@@ -103,8 +104,8 @@ impl Observation {
         channels.fold(self.executed.clone(), |set, channel| set.union(&channel.received))
     }
 
-    /// The part of `set` that enters the cluster through this server as its primary: its own transactions and those of
-    /// its outside feeds. A replica can show these before the primary does.
+    /// Returns the part of `set` that enters the cluster through this server as its primary: its own transactions and
+    /// those that it replicates from outside the cluster. A replica can show these before the primary does.
     #[must_use]
     pub fn originated(&self, set: &GtidSet) -> GtidSet {
         let own = set.of_source(&self.identity.uuid);
@@ -123,7 +124,7 @@ impl Observation {
         !self.outside.executed.is_empty() || self.outside.active().any(|channel| channel.receiver == Receiver::Running)
     }
 
-    /// All filters between the source and this server's binary log.
+    /// Returns all replication and binary log filters that apply between the source and this server's binary log.
     #[must_use]
     pub fn filters(&self) -> Filters {
         // A channel shows the replicate filters that are in effect for it, server-wide ones included.
@@ -321,7 +322,7 @@ pub struct Channel {
     /// Whether the channel's filters drop something that the primary keeps. Filters that the whole cluster shares do
     /// not count.
     pub filtered: bool,
-    /// Account, filters and other configuration.
+    /// The channel's replication account, filters and other configuration.
     #[serde(default)]
     pub setup: ChannelSetup,
 }
@@ -352,7 +353,7 @@ impl Channel {
         }
     }
 
-    /// The channel and its source, for messages.
+    /// Describes the channel and its source for a message to the user.
     #[must_use]
     pub fn label(&self) -> String {
         let source = self.source.as_ref().map_or_else(|| "an invalid address".to_owned(), ToString::to_string);
@@ -496,7 +497,8 @@ impl Facts {
     /// Name of the region query in [`Self::errors`].
     pub const REGION: &str = "queries.region";
 
-    /// Returns whether any result affects the choice of a new primary or of semi-sync replicas.
+    /// Returns whether the result of any user-configured query affects the choice of a new primary or of semi-sync
+    /// replicas.
     #[must_use]
     pub fn decide(&self) -> bool {
         let placed = self.zone.is_some() || self.region.is_some();

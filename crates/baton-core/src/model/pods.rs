@@ -105,7 +105,7 @@ pub fn uuid(
     if seen.is_some_and(|seen| seen.identity.version.flavor != Flavor::MySql) {
         return None;
     }
-    // The address of a pod that is being recreated has already left the policy's servers.
+    // The address of a pod that is being recreated is no longer in `policy.servers`.
     let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
     let was_pod = named && !policy.servers.contains_key(addr) && policy.has_pods();
     let shown = seen.filter(|_| policy.is_pod(addr) || was_pod).map(|seen| &seen.identity.uuid);
@@ -144,7 +144,7 @@ pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at:
         // The pod was recreated, so count it as having been down even if no probe failed.
         state.mute_looks = state.mute_looks.max(1);
     }
-    // That probe also shows that the displaced server is no longer at its address.
+    // The probe that found the moved server also shows that the displaced server is no longer at its address.
     let failure = Failure {
         at,
         kind: FailureKind::Silent,

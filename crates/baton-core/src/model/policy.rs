@@ -240,11 +240,11 @@ pub enum RelayLog {
 pub struct Promotion {
     /// Temporary rules for individual servers. They override every other rule except `MustNot`.
     pub registered: BTreeMap<ServerAddr, PromotionRule>,
-    /// The rules of the spec. The first match wins.
+    /// The promotion rules of the spec, each with the servers that it applies to. The first match wins.
     pub rules: Vec<(RuleMatch, PromotionRule)>,
-    /// Allowed location relative to the failed primary.
+    /// Allowed location of the new primary relative to the failed one.
     pub within: Within,
-    /// Candidates at or above this lag are refused, in seconds.
+    /// Replication lag at or above which a replica is not promoted, in seconds.
     pub max_lag_s: Option<f64>,
     /// The policy for unapplied relay logs.
     pub relay_log: RelayLog,
@@ -264,7 +264,7 @@ pub enum Tier {
 /// Failure detection settings, with the timings of the tier filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detection {
-    /// The tier that the timings come from.
+    /// The speed preset that the detection timings come from.
     pub tier: Tier,
     /// Interval between probes of the primary, in milliseconds.
     pub primary_interval_ms: u64,
@@ -274,7 +274,7 @@ pub struct Detection {
     pub answer_ms: u64,
     /// Desired heartbeat interval on replicas, in milliseconds.
     pub heartbeat_ms: u64,
-    /// Whether Baton corrects the replication settings instead of only reporting them.
+    /// Whether Baton corrects the replicas' heartbeat, retry and timeout settings instead of only reporting them.
     pub enforce: bool,
     /// Time for which commits must hang before a stalled primary is failed over, in milliseconds.
     pub stall_ms: u64,
@@ -330,7 +330,8 @@ pub struct SemiSync {
 }
 
 impl SemiSync {
-    /// Limits the requirement to what a server version supports. MySQL before 5.7.3 and MariaDB wait for only one ACK.
+    /// Limits the required numbers of ACKs and zones to what a server version supports. MySQL before 5.7.3 and MariaDB
+    /// wait for only one ACK.
     #[must_use]
     pub fn on(self, server: Version) -> Self {
         let acks = if server.has_semi_sync_count() { self.acks } else { 1 };
@@ -341,10 +342,10 @@ impl SemiSync {
 /// Settings for choosing the replicas that serve reads.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Reading {
-    /// Replicas with more lag than this are excluded, in seconds. `None` allows any lag. Delayed replicas are always
-    /// excluded.
+    /// Lag above which a replica serves no reads, in seconds. `None` allows any lag. Delayed replicas never serve
+    /// reads.
     pub max_lag_s: Option<f64>,
-    /// Minimum number of replicas to keep, regardless of their lag.
+    /// Minimum number of read replicas to keep, regardless of their lag.
     pub min: usize,
 }
 
@@ -375,28 +376,29 @@ pub enum DataLoss {
 /// The handling of the old primary after a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OldPrimary {
-    /// Fence it, and make it a replica if it has no errant transactions.
+    /// Fence the old primary, and make it a replica if it has no errant transactions.
     Rejoin,
-    /// Only fence it.
+    /// Only fence the old primary.
     Fence,
-    /// Leave it alone.
+    /// Leave the old primary alone.
     Leave,
 }
 
 /// Failover settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failover {
-    /// Mode for a dead primary.
+    /// Whether to fail over a dead primary or only report it.
     pub mode: Mode,
-    /// Mode for a failed intermediate primary.
+    /// Whether to recover from a failed intermediate primary or only report it.
     pub intermediate: Mode,
-    /// Mode for a primary that responds but cannot commit.
+    /// Whether to fail over a primary that responds but cannot commit, or only report it.
     pub stalled: Mode,
     /// Whether a Kubernetes Job executes the failover instead of the operator.
     pub by_job: bool,
-    /// The policy for possible data loss. `None` means refuse with semi-sync and accept without it.
+    /// The policy for a failover that may lose confirmed commits. `None` means refuse with semi-sync and accept without
+    /// it.
     pub data_loss: Option<DataLoss>,
-    /// Mode for a read-only primary. `Automatic` makes it writable again.
+    /// Whether to make a read-only primary writable again or only report it.
     pub read_only: Mode,
     /// Cooldown after a failover, during which another automatic failover is blocked, in milliseconds.
     pub block_ms: u64,

@@ -80,7 +80,8 @@ pub struct ServerState {
     pub stall: Option<Stall>,
     /// Errant transactions: those on this server that a later probe of the primary did not show.
     pub errant: GtidSet,
-    /// Time since which the errant set is unchanged, or `None` if the server has not been compared with the primary.
+    /// Time since which the set of errant transactions is unchanged, or `None` if the server has not been compared with
+    /// the primary.
     pub errant_since: Option<Mono>,
     /// Whether the server was seen writable without lossless semi-sync while it was not the primary. It may then have
     /// confirmed commits that no other server has.
@@ -89,7 +90,7 @@ pub struct ServerState {
     pub awaited: Awaited,
     /// Set if the server lost transactions that it may have acknowledged, and has not caught up yet.
     pub forgot: Option<LostTransactions>,
-    /// Discovery added the address only because a client at that host reads a binary log.
+    /// Whether discovery added the address only because a client at that host reads a binary log.
     #[serde(default)]
     pub listed: bool,
 }
@@ -286,10 +287,10 @@ pub struct Snapshot {
     pub watching_since: Mono,
     /// The persisted semi-sync membership.
     pub ledger: MembershipState,
-    /// The boundary of the cluster. It has been applied to all stored observations.
+    /// Which channels, transactions and filters are the cluster's own. Already applied to all stored observations.
     #[serde(default)]
     pub scope: Scope,
-    /// The outside feeds and scheduled events that move with the primary.
+    /// The scheduled events and the replication channels from outside the cluster, which move with the primary.
     #[serde(default)]
     pub workload: Workload,
 }

@@ -166,20 +166,20 @@ impl Version {
         self.mysql_since((8, 0, 17))
     }
 
-    /// Filters per channel, and `replication_applier_global_filters` (8.0.2).
+    /// Whether the server has replication filters per channel, and `replication_applier_global_filters` (8.0.2).
     #[must_use]
     pub fn has_channel_filters(&self) -> bool {
         self.mysql_since((8, 0, 2))
     }
 
-    /// Longest `SOURCE_HOST`. Older servers cut a longer name without an error.
+    /// Returns the maximum length of `SOURCE_HOST`. Older servers cut a longer name without an error.
     #[must_use]
     pub fn source_host_len_max(&self) -> usize {
         let long = self.mysql_since((8, 0, 17)) || self.flavor == Flavor::MariaDb && self.number >= (10, 6, 0);
         if long { 255 } else { 60 }
     }
 
-    /// Longest `SOURCE_PASSWORD`.
+    /// Returns the maximum length of `SOURCE_PASSWORD`.
     #[must_use]
     pub fn source_password_len_max(&self) -> usize {
         if self.flavor == Flavor::MariaDb { 96 } else { 32 }
@@ -191,7 +191,7 @@ impl Version {
         self.flavor == Flavor::MariaDb || self.mysql_since((5, 7, 5))
     }
 
-    /// The `SYSTEM_USER` privilege (8.0.16).
+    /// Whether the server has the `SYSTEM_USER` privilege (8.0.16).
     #[must_use]
     pub fn has_system_user(&self) -> bool {
         self.mysql_since((8, 0, 16))
@@ -215,7 +215,7 @@ impl Version {
         self.mysql_since((5, 7, 5))
     }
 
-    /// Whether the timeouts of the wait functions may be fractional (8.0).
+    /// Whether the timeouts of the functions that wait for a GTID set may be fractional (8.0).
     #[must_use]
     pub fn has_fractional_waits(&self) -> bool {
         self.mysql_since((8, 0, 0))

@@ -22,7 +22,7 @@ pub fn primary_entries(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, 
     ]
 }
 
-/// Strips a known suffix from a key, for example `KEY/port` to `KEY`. Returns any other key unchanged.
+/// Strips a known suffix from a Consul key, for example `KEY/port` to `KEY`. Returns any other key unchanged.
 pub fn parent(key: &str) -> &str {
     ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
 }

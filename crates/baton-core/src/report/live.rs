@@ -35,7 +35,7 @@ impl fmt::Display for Acks {
     }
 }
 
-/// The current values of one server.
+/// The current lag, counts of missing and errant transactions, and semi-sync role of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Live {
@@ -77,7 +77,7 @@ impl Live {
     }
 }
 
-/// The current values of all responding servers.
+/// The current lag, transaction counts and semi-sync role of all responding servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Servers {
     /// Values by server address.
@@ -85,7 +85,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// Returns the values from the latest probes.
+    /// Returns the lag, transaction counts and semi-sync role of each responding server, from its latest probe.
     #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
         let live = |addr: &ServerAddr| Some((addr.clone(), Live::of(snapshot, addr)?));

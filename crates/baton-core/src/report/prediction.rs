@@ -30,10 +30,10 @@ pub struct Finding {
     pub message: String,
 }
 
-/// The predicted outcome for another server.
+/// The predicted outcome for a replica of the server that is assumed to die.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fate {
-    /// The server.
+    /// The replica.
     pub server: ServerAddr,
     /// The outcome, as the rest of a sentence that starts with the server's name.
     pub fate: String,
@@ -69,13 +69,13 @@ pub struct FailurePrediction {
     pub would_promote: Option<ServerAddr>,
     /// A sentence that describes which writes might be lost.
     pub lost: Option<String>,
-    /// The diagnoses that the death would add.
+    /// The diagnoses that the server's death would add.
     pub analyses: Vec<Finding>,
-    /// All candidates for the server's place, each with its verdict.
+    /// All candidates to replace the dead server, each with its verdict.
     pub candidates: Vec<CandidateRecord>,
     /// The predicted outcome for each of the server's replicas.
     pub replicas: Vec<Fate>,
-    /// Hooks that would run if all goes well, in order.
+    /// Hooks that would run during a successful recovery, in order.
     pub hooks: Vec<PredictedHook>,
     /// The routing changes that would direct clients to the new primary.
     pub clients: Vec<String>,
@@ -91,7 +91,7 @@ pub struct OperatorResponse<T> {
     pub operator: String,
     /// Version of the operator replica.
     pub version: String,
-    /// Whether this replica is the leader, and so would itself take the predicted action.
+    /// Whether this operator replica is the leader, and so would itself take the predicted action.
     pub leads: bool,
     /// The response.
     #[serde(flatten)]

@@ -43,7 +43,7 @@ pub struct Readiness {
     pub lost: Option<String>,
     /// The server that would be promoted.
     pub would_promote: Option<ServerAddr>,
-    /// Every candidate, with its verdict and reason.
+    /// Every candidate for promotion, with its verdict and reason.
     pub candidates: Vec<CandidateRecord>,
 }
 
@@ -52,7 +52,8 @@ impl Readiness {
         Self { ready: false, reason, message, lost: None, would_promote: None, candidates }
     }
 
-    /// Returns the readiness for the case that no failover record can be created, for the given reason.
+    /// Marks the cluster as not ready for failover because no `MysqlFailover` record can be created, unless no failover
+    /// would start anyway.
     #[must_use]
     pub fn barred(self, reason: &str) -> Self {
         if self.begins() { Self::no("RecordForbidden", reason.to_owned(), self.candidates) } else { self }

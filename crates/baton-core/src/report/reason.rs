@@ -7,7 +7,7 @@
 pub enum Reason {
     /// Automatic recoveries are disabled for all clusters.
     AllPaused,
-    /// The API server did not respond. The request is retried.
+    /// The Kubernetes API server did not respond. The API call is retried.
     ApiUnavailable,
     /// Replication is asynchronous.
     Asynchronous,
@@ -44,7 +44,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Returns the name that a status stores.
+    /// Returns the reason's name, as stored in a status condition.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -1,8 +1,9 @@
 //! Finds known passwords in text that comes from servers, queries and hooks, before that text is published.
 
-/// The replacement of a password.
+/// The text that replaces a password.
 const REDACTED: &str = "[redacted]";
-/// A shorter password only matches as a whole word: `repl` is not found in `replica-1`.
+/// Minimum length of a password that is also matched inside a word. A shorter password only matches as a whole word:
+/// `repl` is not found in `replica-1`.
 const SUBSTRING_LEN_MIN: usize = 8;
 /// Shortest part of a password that is redacted at either end of a text, where a length limit may have cut it.
 const FRAGMENT_LEN_MIN: usize = 6;
@@ -35,7 +36,7 @@ pub fn reveals<'a>(text: &str, passwords: impl IntoIterator<Item = &'a str>) -> 
     passwords.into_iter().any(|password| matches(text, password.trim()).next().is_some())
 }
 
-/// `text` with each of the passwords replaced.
+/// Returns `text` with each of the passwords replaced by `[redacted]`.
 pub fn redact<'a>(text: &str, passwords: impl IntoIterator<Item = &'a str>) -> String {
     let mut ranges = Vec::new();
     for password in passwords.into_iter().map(str::trim) {
@@ -54,8 +55,8 @@ pub fn redact<'a>(text: &str, passwords: impl IntoIterator<Item = &'a str>) -> S
     redacted + text.get(done..).unwrap_or_default()
 }
 
-/// The password of an account, unless it equals the user name. Error messages quote that name, so redacting it would
-/// reveal it.
+/// Returns the password of an account for redaction, unless it equals the user name. Error messages quote the user
+/// name, so redacting it there would reveal the password.
 pub fn unlike_user<'a>((user, password): (&str, &'a str)) -> Option<&'a str> {
     (user != password).then_some(password)
 }

@@ -1,7 +1,7 @@
 //! The reported status of a cluster, derived from its snapshot.
 //!
-//! The status has no constantly changing values, so an idle cluster yields equal views and causes no write to the API
-//! server (I12).
+//! The status has no constantly changing values, so the status of an idle cluster stays equal and causes no write to
+//! the API server (I12).
 
 use std::collections::BTreeSet;
 
@@ -107,21 +107,21 @@ pub struct Quarantined {
     pub server: ServerAddr,
     /// Server version.
     pub version: Version,
-    /// Name of the record of the failover that replaced this server, or `None` if it was a replica.
+    /// Name of the `MysqlFailover` record of the failover that replaced this server, or `None` if it was a replica.
     pub record: Option<String>,
     /// The errant transactions, or `None` while the set may still grow. On MariaDB the set is keyed by domain and
     /// server ID, and may include sequence numbers that other servers used.
     pub extra: Option<GtidSet>,
     /// Whether the transactions may have been confirmed to a client.
     pub acknowledged: Acknowledged,
-    /// A sentence that explains whether they may have been confirmed.
+    /// A sentence that explains whether the errant transactions may have been confirmed to a client.
     pub reason: String,
 }
 
 /// The status, reason and message of a Kubernetes condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConditionValue {
-    /// True, false, or `None` for unknown.
+    /// The condition's status: true, false, or `None` for unknown.
     pub value: Option<bool>,
     /// Machine-readable reason.
     pub reason: &'static str,
@@ -137,15 +137,15 @@ impl ConditionValue {
     }
 }
 
-/// The routing target for writes.
+/// The server that client writes are routed to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Writer {
     /// Server address.
     pub server: ServerAddr,
     /// The epoch in which the server is the primary.
     pub epoch: Epoch,
-    /// Whether the server is known to be the writable primary. If false, existing routes to it stay, but no new route
-    /// is pointed at it.
+    /// Whether the server is known to be the writable primary. If false, client routing that already points to it
+    /// stays, but none is newly pointed at it.
     pub sure: bool,
 }
 
@@ -164,7 +164,7 @@ pub struct ClusterView {
     pub servers: Vec<ServerView>,
     /// Hosts of clients that read a binary log and are not replicas. They affect no decision.
     pub binlog_readers: BTreeSet<String>,
-    /// The primary's outside feeds and scheduled events, if it has any.
+    /// The primary's scheduled events and replication channels from outside the cluster, if it has any.
     pub workload: Option<Recorded>,
     /// Servers with transactions that the primary lacks.
     pub quarantined: Vec<Quarantined>,
@@ -192,7 +192,7 @@ pub struct ClusterView {
     pub tls_verified: ConditionValue,
     /// Epoch of the running recovery, if any.
     pub recovering: Option<Epoch>,
-    /// The routing target for writes, or `None` if no server should receive writes.
+    /// The server that client writes are routed to, or `None` if no server should receive writes.
     pub writer: Option<Writer>,
     /// Replicas that clients may read from, or `None` if that is not known yet.
     pub readers: Option<BTreeSet<ServerAddr>>,

@@ -9,7 +9,7 @@ use crate::{
 
 /// The port that the API server fills in for an entry of `spec.servers` without one.
 const DEFAULT_PORT: u16 = 3306;
-/// Maximum number of servers that the warning about the port names.
+/// Maximum number of servers that the `PortNotApplied` warning names.
 const SERVERS_MAX: usize = 8;
 
 /// Returns all warnings, the most important first.
@@ -27,8 +27,8 @@ fn failed_queries(analyses: &[Analysis]) -> Option<ConditionValue> {
     Some(ConditionValue::new(Some(true), "QueryFailed", format!("{} {}{others}", first.server, errors.join("; "))))
 }
 
-/// The API server applies the default before Baton reads the object, so an explicit 3306 cannot be distinguished from a
-/// missing port.
+/// Warns if `spec.port` is not 3306 but an entry of `spec.servers` has that default port. The API server applies the
+/// default before Baton reads the object, so an explicit 3306 cannot be distinguished from a missing port.
 fn port(policy: &Policy) -> Option<ConditionValue> {
     let port = policy.discovery.port;
     let listed = policy.servers.iter().filter(|(addr, facts)| !facts.pod && addr.port() == DEFAULT_PORT);

@@ -31,7 +31,7 @@ pub fn addr(name: &str) -> ServerAddr {
     ServerAddr::new(name, 3306).expect("test names are host names")
 }
 
-/// Returns a policy with default settings. The `Standard` tier expects a heartbeat every 500 ms.
+/// Returns a cluster policy with default settings. Its `Standard` detection tier expects a heartbeat every 500 ms.
 #[must_use]
 pub fn policy() -> Policy {
     Policy {

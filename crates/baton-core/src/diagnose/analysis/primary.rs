@@ -28,8 +28,9 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     found
 }
 
-/// Disables the action for a server that is not the primary. A server that was never seen alive is not taken for the
-/// primary: it may still be starting, or its replicas may point to a server that is long gone.
+/// Disables the automatic action of a diagnosis about a server that is not the primary. A server that was never seen
+/// alive is not taken for the primary: it may still be starting, or its replicas may point to a server that is long
+/// gone.
 fn disable_action(cx: &Context<'_>, analysis: &mut Analysis) {
     let seen_alive = cx.snapshot.servers.get(&analysis.server).is_some_and(|state| state.alive_at.is_some());
     if analysis.act == Act::Failover && cx.topology.primary.is_none() && !seen_alive {
@@ -82,7 +83,8 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     let replica_states: Vec<_> = cx.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).collect();
     let unseen = replica_states.iter().filter(|state| state.last.is_none()).count();
     if unseen.saturating_mul(2) > replica_states.len() {
-        // Those servers may be starting, or unreachable for this operator only. Their evidence is missing.
+        // The servers that never responded may be starting, or unreachable for this operator only. Their evidence is
+        // missing.
         let description = format!(
             "is not recovered automatically, because {unseen} of {} servers have never responded to this operator",
             replica_states.len()
@@ -95,8 +97,8 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     if no_replica_responds {
         return Analysis { evidence: silent, ..Analysis { since: analysis.since, ..isolated(&analysis.server) } };
     }
-    // A minority of the servers responds and has also lost the suspect. That minority may be on the operator's side of
-    // a partition.
+    // A minority of the servers responds and has also lost contact with the unresponsive server. That minority may be
+    // on the operator's side of a network partition.
     let known = cx.snapshot.servers.len();
     let description = format!(
         "is not recovered automatically, because {} of {known} servers stopped responding at once and the operator \

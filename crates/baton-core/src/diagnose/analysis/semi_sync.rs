@@ -16,8 +16,8 @@ use crate::model::{
 /// Time for which commits must have waited before `LockedSemiSyncPrimary` is reported instead of its hypothesis, in
 /// milliseconds. This is orchestrator's default for `ReasonableLockedSemiSyncMasterSeconds`.
 const LOCKED_MS: u64 = 10_000;
-/// Shorter time that applies when enough semi-sync replicas are connected, because their ACKs should have arrived long
-/// ago.
+/// Time for which commits must have waited before `LockedSemiSyncPrimary` is reported although enough semi-sync
+/// replicas are connected, in milliseconds. Shorter than `LOCKED_MS`, because their ACKs should have arrived long ago.
 const SILENT_MS: u64 = 4000;
 
 /// Returns the semi-sync problem of one server, if any.

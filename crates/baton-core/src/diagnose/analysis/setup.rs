@@ -1,4 +1,5 @@
-//! Findings about a server's configuration: outside channels, scheduled events, accounts and the user's queries.
+//! Diagnoses a server's configuration: replication channels from outside the cluster, scheduled events, accounts and
+//! the user's queries.
 
 use super::{Analysis, Context, code::Code, evidence::Evidence};
 use crate::model::{
@@ -9,10 +10,11 @@ use crate::model::{
 
 /// Maximum number of scheduled events that one message names.
 const EVENTS_MAX: usize = 5;
-/// Time that outside feeds and scheduled events get to move to a new primary before they are reported, in milliseconds.
+/// Time that scheduled events and replication channels from outside the cluster get to move to a new primary before
+/// they are reported as missing, in milliseconds.
 const MOVE_MS: u64 = 5000;
 
-/// All findings for one server.
+/// Returns the configuration problems of one server.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> {
     let is_primary = cx.topology.primary.as_ref() == Some(addr);
     let moving = cx.snapshot.workload.moving_since.is_some_and(|since| cx.snapshot.at.since_ms(since) < MOVE_MS);
@@ -79,7 +81,7 @@ fn feeds_at_risk(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
 
 fn events_not_running(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
     let (found, workload) = (&primary.setup.events, &cx.snapshot.workload);
-    // Events that arrive through a feed run on the feed's source.
+    // Scheduled events that were replicated from outside the cluster run on their source, not on this primary.
     let fed = !primary.outside.channels.is_empty();
     let disabled = found.replica_side_disabled.iter().filter(|event| !fed || workload.events.enabled.contains(event));
     let exists = |event: &EventName| {
@@ -93,7 +95,8 @@ fn events_not_running(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
         .collect()
 }
 
-/// Outside channels that receive nothing. A stopped copy of the primary's feed is a standby, and is there on purpose.
+/// Describes the replication channels that are not part of the cluster and receive nothing. Skips stopped copies of the
+/// primary's channels from outside the cluster, which are standbys for a failover.
 fn leftover_channels(cx: &Context<'_>, seen: &Observation, is_primary: bool) -> Vec<String> {
     let is_feed = |channel: &Channel| channel.source.as_ref().is_some_and(|it| cx.snapshot.workload.feeds.contains(it));
     // A replica's channel that is connecting may only be waiting for the failover of another cluster.

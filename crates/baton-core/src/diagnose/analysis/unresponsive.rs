@@ -15,7 +15,7 @@ use crate::{
 /// The conclusion about an unresponsive source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Too few probes have failed, or for too short a time.
+    /// Too few probes of the source have failed, or for too short a time, to confirm a failure.
     Unconfirmed,
     /// The source has no replicas.
     NoReplicas,

@@ -53,7 +53,7 @@ pub(super) struct Suspect<'a> {
     pub(super) alive_at: Option<Mono>,
 }
 
-/// Returns the verdict of every direct replica of the suspect.
+/// Returns what each direct replica of the unresponsive source shows about that source.
 pub(super) fn collect(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
     let replicas = cx.topology.replicas(suspect.addr);
     let states = replicas.filter_map(|addr| Some((addr, cx.snapshot.servers.get(addr)?)));

@@ -13,7 +13,7 @@ use crate::model::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// The hosts of the connections that read the binary log and are not identified by a UUID.
+/// Returns the client hosts of the connections that read the source's binary log and are not identified by a UUID.
 fn connections(source: &Observation) -> impl Iterator<Item = &str> {
     let unidentified = source.downstream.iter().filter(|below| below.port.is_none() && below.uuid.is_none());
     unidentified.map(|below| below.host.as_str())
@@ -31,7 +31,7 @@ fn hosts<'a>(snapshot: &'a Snapshot, replica: &'a Downstream) -> impl Iterator<I
     known.map(|(addr, _)| addr.host()).chain([replica.host.as_str()])
 }
 
-/// Whether one of the source's connections comes from a host of this replica.
+/// Whether one of the connections that read the source's binary log comes from a host of this replica.
 fn is_matched(snapshot: &Snapshot, source: &Observation, replica: &Downstream) -> bool {
     hosts(snapshot, replica).any(|own| connections(source).any(|host| host.eq_ignore_ascii_case(own)))
 }

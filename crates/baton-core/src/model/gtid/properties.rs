@@ -1,4 +1,4 @@
-//! Seeded property tests of the parsers, for MySQL's and MariaDB's forms.
+//! Seeded property tests of the GTID set parsers, for MySQL's and MariaDB's forms.
 
 use proptest::{prelude::*, sample::Index, test_runner::RngSeed};
 
@@ -8,7 +8,7 @@ fn number() -> impl Strategy<Value = u64> {
     prop_oneof![1u64..50, u64::MAX - 3..=u64::MAX, 1..=u64::MAX]
 }
 
-/// A set as MySQL prints or accepts it, with the transactions that end its intervals.
+/// Generates the text of a GTID set as MySQL prints or accepts it, with the first and last GTID of each interval.
 fn mysql() -> impl Strategy<Value = (String, Vec<(String, u64)>)> {
     let uuid = "[0-1aA]{8}-71ca-11E1-9e33-c80aa9429562";
     let runs = prop::collection::vec((number(), number()), 1..5);
@@ -39,7 +39,8 @@ fn assert_round_trip(set: &GtidSet) {
     assert_eq!(GtidSet::try_from(set.to_string()).as_ref(), Ok(set));
 }
 
-/// No parser panics, and an accepted set is no larger than its text and survives being stored.
+/// Asserts that no GTID parser panics, and that an accepted set has no more intervals than its text has bytes and
+/// survives serialization.
 fn parse_all(text: &str) {
     for set in [text.parse(), GtidSet::try_from(text.to_owned()), GtidSet::of_binlog_state(text)].iter().flatten() {
         assert!(set.runs().count() <= text.len() && set.subtract(&set.to_string().try_into().unwrap()).is_empty());

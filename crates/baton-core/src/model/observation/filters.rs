@@ -52,7 +52,7 @@ impl FilterKind {
         Self::RewriteDb,
     ];
 
-    /// The name that the server uses, in any letter case, for the column or variable.
+    /// Returns the filter's name as a status column or system variable. The server may use another letter case.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -88,7 +88,7 @@ impl FilterKind {
     }
 }
 
-/// The filters that are set, each with its rules.
+/// The replication and binary log filters that are set, each with its rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Filters(BTreeMap<FilterKind, BTreeSet<String>>);
 
@@ -125,7 +125,7 @@ impl Filters {
         Self(other.0.clone().into_iter().chain(self.0.clone()).collect())
     }
 
-    /// The filters that may drop something that `accepted` lets through.
+    /// Returns those of these filters that may drop something that the `accepted` filters let through.
     #[must_use]
     pub fn beyond(&self, accepted: &Self) -> Self {
         let covered = |kind: FilterKind| {

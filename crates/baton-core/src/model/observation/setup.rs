@@ -11,9 +11,9 @@ use crate::model::time::Mono;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Setup {
-    /// The configuration has not been read yet.
+    /// Whether the server's configuration has yet to be read.
     pub pending: bool,
-    /// Server-wide filters.
+    /// Server-wide replication and binary log filters.
     pub filters: Filters,
     /// The server shows its `replicate_*` filters only on a channel (MySQL 5.6 and 5.7).
     pub hides_filters: bool,
@@ -23,13 +23,14 @@ pub struct Setup {
     pub no_tls: bool,
     /// `require_secure_transport` is on.
     pub requires_tls: bool,
-    /// Length of the host name that replicas are pointed at.
+    /// Length of the host name that replicas would use as `SOURCE_HOST` for this server.
     pub host_len: usize,
     /// The DNS name in the server's certificate, if its address is an IP address.
     pub certificate_name: Option<String>,
     /// A channel applies transactions as a `PRIVILEGE_CHECKS_USER`, which may have no rights on Baton's schema.
     pub restricted_applier: bool,
-    /// A channel has no stored account: it was given to `START REPLICA`, and is forgotten when the receiver stops.
+    /// Whether a channel has no stored replication account. Such an account was given to `START REPLICA`, and is
+    /// forgotten when the receiver stops.
     pub unstored_account: bool,
     /// The reason why a stopped receiver might not start again.
     pub restart_risk: Option<String>,
@@ -41,7 +42,8 @@ pub struct Setup {
     pub events: Events,
     /// Privileges that Baton's account lacks for something other than the failover itself.
     pub optional_rights: Vec<String>,
-    /// The connection that holds the owner lock for another `MysqlCluster`.
+    /// ID of the connection through which another `MysqlCluster` holds this server's owner lock, the named lock that
+    /// marks who may fail the server over.
     pub other_owner: Option<u64>,
     /// A lock that keeps the server from committing.
     pub lock: Option<Lock>,
@@ -85,12 +87,12 @@ pub struct ChannelSetup {
 pub struct Login {
     /// The user name.
     pub user: String,
-    /// The account is the Secret's. Otherwise it was read from a replica's channel.
+    /// Whether the replication account comes from the cluster's Secret. Otherwise it was read from a replica's channel.
     pub from_secret: bool,
     /// The reason why the account cannot replicate from this server; `None` if it can.
     pub refusal: Option<String>,
-    /// Another server accepted the account. Without that, a refusal may only mean that the account is limited to the
-    /// replicas' hosts.
+    /// Whether another server accepted the replication account. Without that, a refusal may only mean that the account
+    /// is limited to the replicas' hosts.
     pub accepted_elsewhere: bool,
 }
 
@@ -99,7 +101,7 @@ pub struct Login {
 pub struct EventName {
     /// The schema.
     pub schema: String,
-    /// The name.
+    /// The event's name.
     pub name: String,
 }
 
@@ -118,7 +120,8 @@ pub struct Events {
     pub enabled: BTreeSet<EventName>,
     /// Events with status `DISABLED`.
     pub disabled: BTreeSet<EventName>,
-    /// Events that arrived by replication, which hides whether they are enabled on their source.
+    /// Events with status `REPLICA_SIDE_DISABLED`. They arrived by replication, which hides whether they are enabled on
+    /// their source.
     pub replica_side_disabled: BTreeSet<EventName>,
 }
 
@@ -134,7 +137,7 @@ pub enum Lock {
 }
 
 impl Lock {
-    /// Whether commits wait for it. A backup's instance lock only blocks DDL and `STOP REPLICA`.
+    /// Whether commits wait for the lock. `LOCK INSTANCE FOR BACKUP` only blocks DDL and `STOP REPLICA`.
     #[must_use]
     pub fn blocks_commits(self) -> bool {
         !matches!(self, Self::Instance(_))

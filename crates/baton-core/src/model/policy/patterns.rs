@@ -14,13 +14,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 const ALPHABET: &str = "-.0123456789:[]_abcdefghijklmnopqrstuvwxyz";
 /// A character class that matches nothing.
 const NEVER: &str = "[a&&b]";
-/// Total size of the patterns of one field, in characters with counted repetitions written out: `\d{3}` has size 3.
-/// The longest list that the schema allows, 64 patterns of 256 characters, has this size.
+/// Maximum total size of the regular expressions in one spec field, in characters with counted repetitions written out:
+/// `\d{3}` has size 3. The longest list that the schema allows, 64 patterns of 256 characters, has this size.
 const SIZE_MAX: usize = 16_384;
-/// Total length of the patterns of one field that need Unicode tables, in bytes. Folding the case of one class such as
-/// `\p{Any}` takes milliseconds.
+/// Maximum total length of the regular expressions in one spec field that need Unicode tables, in bytes. Folding the
+/// case of one class such as `\p{Any}` takes milliseconds.
 const UNICODE_LEN_MAX: usize = 512;
-/// Cache of the lazy DFA of one pattern, in bytes. A pattern that needs more is matched by a slower engine.
+/// Maximum size of the lazy DFA cache of one pattern, in bytes. A pattern that needs more is matched by a slower
+/// engine.
 const CACHE_MAX: usize = 16 * 1024;
 
 /// The reason why a pattern is refused. The messages continue a sentence that starts with the pattern.
@@ -29,7 +30,7 @@ pub enum PatternError {
     /// The pattern cannot be parsed.
     #[error("is not a valid regular expression")]
     Syntax,
-    /// The patterns are too large together.
+    /// The patterns of one spec field together exceed the size limit.
     #[error(
         "exceeds the limit of {SIZE_MAX} characters for all patterns of the field, with counted repetitions written \
          out; use * or + instead of large counts"
@@ -43,7 +44,7 @@ pub enum PatternError {
     TooMuchUnicode,
 }
 
-/// Compiles the patterns of one field, which share the limits.
+/// Compiles the regular expressions of one spec field, which share the size limits.
 #[derive(Debug, Default)]
 pub struct Compiler {
     size: usize,
@@ -144,7 +145,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     Vec::<String>::deserialize(deserializer)?.iter().map(|text| restore(text)).collect()
 }
 
-/// Compiles a pattern of a recorded policy.
+/// Compiles a pattern while a [`Policy`](super::Policy) is deserialized.
 fn restore<E: Error>(text: &str) -> Result<Regex, E> {
     Compiler::default().compile(text).map_err(|error| E::custom(format_args!("{text:?} {error}")))
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{observation::Observation, time::Mono};
 
-/// Time allowed for the replicas to reconnect, in milliseconds.
+/// Time that semi-sync replicas get to reconnect after the primary returns from an outage, in milliseconds.
 const RETURN_MS: u64 = 10_000;
 
 /// UUIDs of the former semi-sync replicas, each with the deadline for its reconnect.
@@ -15,8 +15,8 @@ const RETURN_MS: u64 = 10_000;
 pub struct Awaited(BTreeMap<String, Mono>);
 
 impl Awaited {
-    /// Applies a probe of the primary. `returned` means that the preceding probes found no sign of life. No entry
-    /// expires during an outage of the primary.
+    /// Updates the awaited semi-sync replicas from a probe of the primary. `returned` means that the preceding probes
+    /// found no sign of life. No replica's deadline expires during an outage of the primary.
     pub fn fold(&mut self, last: Option<&Observation>, now: &Observation, returned: bool) {
         let seen = last.filter(|_| returned).map_or(now.at, |last| last.at);
         self.0.retain(|_, until| seen <= *until);

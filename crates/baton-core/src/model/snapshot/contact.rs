@@ -19,12 +19,12 @@ pub struct SourceContact {
     /// Time of the latest probe that showed a sign of the source: a heartbeat, a transaction, a new connection, or an
     /// error that only a running source can send.
     pub heard_at: Option<Mono>,
-    /// Time of the probe before `heard_at`. The sign occurred after this time.
+    /// Time of the probe before `heard_at`. The latest sign of the source occurred after this time.
     pub heard_after: Option<Mono>,
     /// Time of the latest probe that showed the receiver entering `Connecting`. The receiver had either lost its source
     /// or just been started.
     pub left_at: Option<Mono>,
-    /// Time of the latest probe that showed a new connection error.
+    /// Time of the latest probe that showed a new connection error of the receiver.
     pub lost_at: Option<Mono>,
     /// Time since which the receiver has been trying to connect. Kept if the receiver gives up.
     pub trying_since: Option<Mono>,

@@ -27,7 +27,7 @@ const MOMENT_MS: u64 = 1000;
 /// A detected loss of transactions, and the GTID set that makes up for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostTransactions {
-    /// Time of the probe that showed the loss.
+    /// Time of the probe that showed that the server had lost transactions.
     pub since: Mono,
     /// Whether the server sent, or may have sent, semi-sync ACKs.
     pub acked: bool,
@@ -62,6 +62,8 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     another || discards && !received().any(keeps) || !same && !now.total().contains(&before.total())
 }
 
+/// Returns whether a MariaDB server may have lost transactions between the probes `before` and `now`.
+///
 /// MariaDB discards the relay logs of a GTID channel at every restart (MDEV-4698), and whenever a thread starts while
 /// both are stopped. They may have held acknowledged transactions that no probe saw.
 fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
@@ -76,7 +78,7 @@ fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
 }
 
 impl LostTransactions {
-    /// Updates the loss state with a new probe of the server.
+    /// Returns the server's unrecovered loss of transactions after a new probe, or `None` if there is none.
     #[must_use]
     pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, returned: bool) -> Option<Self> {
         if holds(Rule::LostProves) && lost(before, now, returned) {
@@ -211,7 +213,8 @@ mod tests {
         assert!(!forgot(&cluster, "r1"), "the first write changes nothing");
     }
 
-    /// Otherwise a primary that dies right after the first writes could not be failed over.
+    /// If empty servers counted as having lost data, a primary that dies right after the first writes could not be
+    /// failed over.
     #[test]
     fn servers_of_a_new_cluster_have_lost_nothing() {
         for (late_ms, excused) in [(0, true), (5000, false)] {
@@ -251,7 +254,7 @@ mod tests {
         assert!(away(|seen| seen.identity.uuid = uuid(9)), "the server was restored from another server");
     }
 
-    /// A new leader has not seen the server that had the address before.
+    /// A newly elected operator has not seen the server that had the address before.
     #[test]
     fn different_pod_at_a_semi_sync_replicas_address_does_not_count_for_it() {
         let is_trusted = |written: [(&str, u32); 2], primary_seen: bool| {

@@ -20,22 +20,26 @@ use crate::model::{
 pub struct Scope {
     /// The primary.
     pub primary: Option<ServerAddr>,
-    /// This `MysqlCluster` may fail the servers over, and so holds their owner locks.
+    /// Whether this `MysqlCluster` may fail the servers over. If so, it holds the named lock on each server that marks
+    /// its owner.
     pub owns: bool,
-    /// Channels that are not the cluster's: their sources by server and channel name.
+    /// The sources of the replication channels that are not the cluster's, by server and channel name.
     pub outside: BTreeMap<ServerAddr, BTreeMap<String, Option<ServerAddr>>>,
-    /// Sources of the primary's outside feeds. A channel to one of them is outside the cluster on every server.
+    /// Servers outside the cluster that the primary replicates from. A channel to one of them is outside the cluster on
+    /// every server.
     pub feeds: BTreeSet<ServerAddr>,
     /// Server UUIDs, or MariaDB domains, of the cluster's own history. Known only while a replica has an outside
     /// channel.
     pub origins: Option<BTreeSet<String>>,
-    /// Members by `server_id`, for MariaDB channels that reach a member by an address that Baton does not know.
+    /// UUIDs of members, by channel source address and `server_id`, for MariaDB channels that reach a member by an
+    /// address that Baton does not know.
     pub server_ids: BTreeMap<ServerAddr, BTreeMap<u32, String>>,
-    /// Members by the name in their certificate, for channels that verify it.
+    /// Members by the DNS name in their TLS certificate, for replication channels that verify that name.
     pub certificate_names: BTreeMap<String, ServerAddr>,
-    /// Filters that the primary has too. They exclude no server.
+    /// Replication and binary log filters that the primary has too. They exclude no server from promotion.
     pub shared_filters: Filters,
-    /// Filters that all replicas have, and that the primary cannot show. They exclude no server either.
+    /// Replication and binary log filters that all replicas have, and that the primary cannot show. They exclude no
+    /// server from promotion.
     pub presumed_filters: Filters,
     /// Replication accounts that some server accepts: the user, and whether the account is the Secret's.
     pub accepted_logins: BTreeSet<(String, bool)>,
@@ -49,31 +53,33 @@ impl Scope {
         known.is_some_and(|known| known.as_ref() == source) || source.is_some_and(|source| self.feeds.contains(source))
     }
 
-    /// Whether the server at `addr` may have a channel that statements for all channels must not reach.
+    /// Whether the server at `addr` may have a channel from outside the cluster. A statement without `FOR CHANNEL`
+    /// would affect that channel too.
     #[must_use]
     pub fn may_have_outside(&self, addr: &ServerAddr) -> bool {
         self.outside.contains_key(addr) || !self.feeds.is_empty()
     }
 
-    /// Whether this `MysqlCluster` should hold the owner lock of a server. A multi-source replica may belong to two
-    /// clusters.
+    /// Whether this `MysqlCluster` should hold the named lock that marks it as the server's owner. It does not lock a
+    /// multi-source replica, which may belong to two clusters.
     #[must_use]
     pub fn locks(&self, addr: &ServerAddr) -> bool {
         self.owns && (self.primary.as_ref() == Some(addr) || !self.outside.contains_key(addr))
     }
 
-    /// The filters of a server that drop more than the cluster's.
+    /// Returns the replication and binary log filters of a server that drop more than those that the cluster shares.
     #[must_use]
     pub fn extra_filters(&self, seen: &Observation) -> Filters {
         seen.filters().beyond(&self.shared_filters.or(&self.presumed_filters))
     }
 
-    /// Separates the cluster's part of an observation from the rest. Applying it again, or applying a newer scope, is
-    /// safe.
+    /// Moves the channels and transactions that are not the cluster's into `seen.outside`. Applying the same or a newer
+    /// scope to the observation again is safe.
     pub fn apply(&self, addr: &ServerAddr, seen: &mut Observation) {
         self.split_channels(addr, seen);
         self.split_transactions(addr, seen);
-        // An observation from an older recording only has the flag.
+        // An observation from an older recording has only `Channel::filtered` and no filter rules. Keep that flag as it
+        // is.
         if !seen.filters().is_empty() {
             let filtered = !self.extra_filters(seen).is_empty();
             seen.channels.iter_mut().for_each(|channel| channel.filtered = filtered);
@@ -93,7 +99,7 @@ impl Scope {
         }
     }
 
-    /// Names the member that a channel reaches by another address.
+    /// Identifies the channel's source if it is a member that the channel reaches by an address other than Baton's.
     fn identify_source(&self, addr: &ServerAddr, channel: &mut Channel) {
         let by_name = channel.source.as_ref().filter(|_| channel.setup.verifies_host).and_then(|source| {
             let mut members = self.certificate_names.iter();
@@ -115,7 +121,7 @@ impl Scope {
         seen.executed = seen.executed.union(&std::mem::take(&mut seen.outside.executed));
         let is_replica = self.primary.as_ref() != Some(addr) && !seen.outside.channels.is_empty();
         let Some(origins) = self.origins.as_ref().filter(|_| is_replica) else { return };
-        // A MySQL channel may have received from a new origin since the scope was derived.
+        // A MySQL channel may have received transactions of a new server UUID since `origins` was computed.
         let by_uuid = seen.channels.iter().filter(|channel| channel.setup.source_server_id.is_none());
         let received: BTreeSet<String> = by_uuid.flat_map(|it| it.received.origins()).map(str::to_owned).collect();
         let is_own = |origin: &str| origins.contains(origin) || received.contains(origin);
@@ -135,7 +141,7 @@ pub fn is_same_dns_name(left: &str, right: &str) -> bool {
     left == right || extends(left, right) || extends(right, left)
 }
 
-/// Whether a server without a channel shows the filters of this kind.
+/// Whether a server without a replication channel reports its filters of this kind.
 pub(super) fn shows_filter(seen: &Observation, kind: FilterKind) -> bool {
     match kind {
         FilterKind::IgnoreServerIds | FilterKind::DoDomainIds | FilterKind::IgnoreDomainIds => false,

@@ -16,7 +16,7 @@ use crate::model::{
     policy::{Mode, Policy, PromotionRule},
 };
 
-/// All channels of a server, whichever scope was applied to it.
+/// Returns all replication channels of a server, inside and outside the cluster.
 fn all_channels(seen: &Observation) -> impl Iterator<Item = &Channel> {
     seen.channels.iter().chain(&seen.outside.channels)
 }
@@ -28,10 +28,12 @@ fn may_be_promoted(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bo
 }
 
 impl Snapshot {
-    /// Derives the scope again, and applies it to the stored observations if it changed. Returns whether it changed.
+    /// Derives the cluster's [`Scope`] again, and applies it to the stored observations if it changed. Returns whether
+    /// it changed.
     pub fn rescope(&mut self, policy: &Policy) -> bool {
         let mut changed = false;
-        // Outside channels can only be recognized once the sources of the others are identified.
+        // Two rounds, because channels from outside the cluster can only be recognized once the sources of the other
+        // channels are identified.
         for _ in 0..2 {
             let scope = self.derive_scope(policy);
             if scope == self.scope {
@@ -51,7 +53,8 @@ impl Snapshot {
         changed
     }
 
-    /// The connection that holds the owner lock of the primary, or of one of its replicas, for another `MysqlCluster`.
+    /// Returns the server and connection ID if another `MysqlCluster` holds the named lock that marks ownership, on the
+    /// primary or on one of its replicas.
     #[must_use]
     pub fn other_owner(&self) -> Option<(&ServerAddr, u64)> {
         let members = self
@@ -60,7 +63,7 @@ impl Snapshot {
             .filter(|(_, state)| state.last.as_ref().is_some_and(|it| it.setup.other_owner.is_some()));
         members.filter(|(addr, _)| self.primary.as_ref() == Some(addr) || self.follows_primary_alone(addr)).find_map(
             |(addr, state)| {
-                // The last probe of a dead primary still shows its owner.
+                // The last successful probe of a dead primary still shows which connection held its owner lock.
                 let seen = state.answering().or(state.last.as_ref().filter(|_| self.primary.as_ref() == Some(addr)))?;
                 Some((addr, seen.setup.other_owner?))
             },
@@ -125,7 +128,7 @@ impl Snapshot {
         }
         let (inside, unknown): (Vec<_>, Vec<_>) = all_channels(seen).partition(|it| self.leads_inside(addr, it));
         let was_outside = |channel: &Channel| self.scope.is_outside(addr, &channel.name, channel.source.as_ref());
-        // Of several channels to members, one that is stopped while another runs is left over.
+        // If a server has several channels to members, a channel that is stopped while another runs is a leftover.
         let in_use = |channel: &&Channel| !channel.stopped() || !was_outside(channel);
         let left_over = |channel: &&&Channel| {
             let mut others = inside.iter().filter(|other| other.name != channel.name);
@@ -138,11 +141,13 @@ impl Snapshot {
         outside.map(|channel| (channel.name.clone(), channel.source.clone())).collect()
     }
 
-    /// Whether the server is the top of the cluster although it has this channel to an unknown source.
+    /// Whether the server acts as the cluster's primary although it has this channel to an unknown source. The channel
+    /// then comes from outside the cluster.
     fn feeds_top(&self, policy: &Policy, (addr, seen): (&ServerAddr, &Observation), channel: &Channel) -> bool {
         let writable = seen.settings.writable();
         let ignored = channel.source.as_ref().is_some_and(|source| policy.discovery.ignores(source));
-        // A pod's address may be gone from the cluster without ever having been outside it.
+        // If the servers are pods, an unknown source may be the old address of a recreated member, not a server outside
+        // the cluster.
         let outside = channel.source.as_ref().is_some_and(|source| policy.discovery.is_outside(source));
         let undiscovered = ignored || (outside || !policy.discovery.follow) && !policy.has_pods();
         match &self.primary {
@@ -190,7 +195,8 @@ impl Snapshot {
         found
     }
 
-    /// A recreated pod has the name of its predecessor, so a server that responds takes precedence.
+    /// Maps the DNS name in each server's certificate to the server. A recreated pod has the name of its predecessor,
+    /// so a server that responds takes precedence.
     fn certificate_names(&self) -> BTreeMap<String, ServerAddr> {
         let named =
             |(addr, seen): (&ServerAddr, &Observation)| Some((seen.setup.certificate_name.clone()?, addr.clone()));
@@ -198,8 +204,8 @@ impl Snapshot {
         self.observations().chain(answering).filter_map(named).collect()
     }
 
-    /// The primary's filters. Those for applying drop nothing on the primary itself, so they are shared only while no
-    /// candidate has the rows that they drop.
+    /// Returns the primary's filters that count as shared by the cluster. `replicate_*` filters drop nothing on the
+    /// primary itself, so they count only while no promotion candidate has the rows that they drop.
     fn shared_filters(&self, policy: &Policy, primary: Option<&Observation>) -> Filters {
         let shown = |kind: FilterKind| primary.is_some_and(|seen| shows_filter(seen, kind));
         let current = primary.map(|seen| seen.setup.filters.only(shown)).unwrap_or_default();
@@ -214,8 +220,8 @@ impl Snapshot {
         })
     }
 
-    /// Filters that the primary cannot show count as shared once at least two replicas, and all of them, have the same.
-    /// They stay so when a failover leaves fewer replicas.
+    /// Returns the filters that the primary cannot show but is presumed to have: those that all replicas have, if there
+    /// are at least two. They stay presumed when a failover leaves fewer replicas.
     fn presumed_filters(&self, primary: Option<&Observation>) -> Filters {
         let hidden = |kind: FilterKind| !primary.is_some_and(|seen| shows_filter(seen, kind));
         let others = self.servers.iter().filter(|(addr, _)| self.primary.as_ref() != Some(addr));

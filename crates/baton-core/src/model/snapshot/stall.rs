@@ -9,15 +9,16 @@ use crate::model::{observation::Observation, time::Mono};
 pub struct Stall {
     /// Time of the first probe that showed the stall.
     pub since: Mono,
-    /// Number of binary log writes at that time, or `None` if the server does not count them.
+    /// Number of completed binary log writes when the stall began, or `None` if the server does not count them.
     pub binlog_writes: Option<u64>,
 }
 
 impl Stall {
     /// Minimum duration before commits count as hanging and not just slow, in milliseconds.
     pub const TELL_MS: u64 = 2000;
-    /// Longer minimum duration that applies if the server does not count binary log writes. The commit of a huge
-    /// transaction is then indistinguishable from a stall.
+    /// Minimum duration before commits count as hanging if the server does not count binary log writes, in
+    /// milliseconds. It is longer than [`Self::TELL_MS`], because the commit of a huge transaction is then
+    /// indistinguishable from a stall.
     pub const BLIND_MS: u64 = 30_000;
 
     /// Returns whether the stall had lasted long enough at `at`, the end of the latest probe, to rule out merely slow

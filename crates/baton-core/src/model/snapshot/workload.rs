@@ -15,27 +15,29 @@ use crate::model::{
     time::Mono,
 };
 
-/// Time after a recovery before the primary's own state is trusted again, in milliseconds. Events are read every few
-/// seconds.
+/// Time after a recovery before the new primary's own outside channels and scheduled events replace the remembered
+/// ones, in milliseconds. Events are read only every few seconds.
 const SETTLE_MS: u64 = 10_000;
-/// Time after which work that could not be moved is forgotten, in milliseconds.
+/// Time after which outside channels and scheduled events that could not be moved to the new primary are forgotten, in
+/// milliseconds.
 const GIVE_UP_MS: u64 = 3_600_000;
 /// Maximum number of scheduled events of each status that are persisted. After an operator restart during a move, the
 /// others are only reported.
 const RECORDED_EVENTS_MAX: usize = 500;
 
-/// The part of a [`Workload`] that outlives the operator process.
+/// The part of a [`Workload`] that is persisted in the cluster's status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recorded {
-    /// The epoch in which the work was last seen on a writable primary.
+    /// The epoch in which these channels and events were last seen on a writable primary.
     pub epoch: Epoch,
-    /// Sources of the outside feeds.
+    /// Servers outside the cluster that the primary replicates from.
     pub feeds: BTreeSet<ServerAddr>,
-    /// The enabled and the disabled events.
+    /// The enabled and the disabled scheduled events.
     pub events: Events,
 }
 
-/// The primary's feeds and events.
+/// The work that must move with the primary: its replication channels from outside the cluster and its scheduled
+/// events.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Workload {
@@ -45,22 +47,26 @@ pub struct Workload {
     pub feeds: BTreeSet<ServerAddr>,
     /// The primary's scheduled events.
     pub events: Events,
-    /// The time when the primary last changed or a recovery last ran, until the work runs on the primary again.
+    /// The time when the primary last changed or a recovery last ran. `None` once the outside channels and scheduled
+    /// events run on the primary again, or Baton has given up moving them.
     pub moving_since: Option<Mono>,
-    /// A recovery caused the move. If a user changed the primary by hand, Baton only reports what is missing.
+    /// Whether a recovery caused the change of primary. If a user changed the primary by hand, Baton only reports the
+    /// missing outside channels and scheduled events.
     pub by_recovery: bool,
-    /// The last probe of the primary failed, so the primary may have restarted since it last responded.
+    /// Whether the last probe of the primary failed, so that the primary may have restarted since it last responded.
     pub(super) unreachable: bool,
     /// The newest known epoch.
     epoch: Epoch,
-    /// The epoch in which the work was last seen on a writable primary.
+    /// The epoch in which the outside channels and scheduled events were last seen on a writable primary.
     settled_epoch: Epoch,
-    /// This process has seen the work on a writable primary, so it does not need the recorded state.
+    /// Whether this process has seen the outside channels and scheduled events on a writable primary, so that it does
+    /// not need the persisted ones.
     confirmed: bool,
 }
 
 impl Workload {
-    /// The state to record in status; `None` if the primary has neither feeds nor events.
+    /// Returns the outside channels and scheduled events to persist in the cluster's status, or `None` if the primary
+    /// has neither.
     #[must_use]
     pub fn recorded(&self) -> Option<Recorded> {
         let bounded = |names: &BTreeSet<EventName>| names.iter().take(RECORDED_EVENTS_MAX).cloned().collect();
@@ -80,7 +86,8 @@ impl Workload {
         self.feeds.is_empty() && self.events.enabled.is_empty() && self.events.disabled.is_empty()
     }
 
-    /// Adopts the recorded state, unless this process has seen the work itself. Call [`Self::enter`] next.
+    /// Adopts the persisted outside channels and scheduled events, unless this process has seen them on a writable
+    /// primary itself. Call [`Self::enter`] next.
     pub fn restore(&mut self, recorded: &Recorded) {
         if !self.confirmed {
             self.feeds.extend(recorded.feeds.iter().cloned());
@@ -99,7 +106,7 @@ impl Workload {
         }
     }
 
-    /// Records that a recovery is running. It may stop feeds and disable events on the old primary.
+    /// Notes that a recovery is running. It may stop outside channels and disable scheduled events on the old primary.
     pub fn interrupt(&mut self, now: Mono) {
         (self.moving_since, self.by_recovery) = (Some(now), true);
     }
@@ -111,7 +118,8 @@ impl Workload {
         {
             self.moving_since = Some(primary.at);
         }
-        // A restart stops the feeds too. Unlike a user's STOP REPLICA, it does not mean that they are no longer wanted.
+        // A restart of the primary stops its outside channels too. Unlike a user's STOP REPLICA, it does not mean that
+        // they are no longer wanted.
         if std::mem::take(&mut self.unreachable) && self.missing_feeds(primary).next().is_some() {
             self.moving_since.get_or_insert(primary.at);
         }
@@ -124,7 +132,7 @@ impl Workload {
                 (self.moving_since, self.by_recovery) = (None, false);
             }
         }
-        // A primary that is read-only may have been fenced or restarted, which stops its feeds.
+        // A primary that is read-only may have been fenced or restarted, which stops its outside channels.
         let trusted = writable && self.moving_since.is_none();
         if trusted {
             (self.settled_epoch, self.confirmed) = (self.epoch, true);
@@ -137,13 +145,14 @@ impl Workload {
         }
     }
 
-    /// The feeds that do not run on `primary`.
+    /// Returns the sources outside the cluster that `primary` should replicate from but does not.
     pub fn missing_feeds<'a>(&'a self, primary: &'a Observation) -> impl Iterator<Item = &'a ServerAddr> {
         self.feeds.iter().filter(|source| feed(primary, source).is_none_or(Channel::stopped))
     }
 }
 
-/// The changes that give the replicated events of `primary` their `wanted` status; `None` if there are none.
+/// Returns the changes that give the replicated scheduled events of `primary` their `wanted` status, or `None` if no
+/// change is needed.
 #[must_use]
 pub fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Events> {
     let found = &primary.setup.events;
@@ -157,7 +166,7 @@ pub fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Event
     (events != Events::default()).then_some(events)
 }
 
-/// The server's outside channel to `source`.
+/// Returns the server's replication channel from `source`, a server outside the cluster.
 #[must_use]
 pub fn feed<'a>(seen: &'a Observation, source: &ServerAddr) -> Option<&'a Channel> {
     seen.outside.channels.iter().find(|channel| channel.source.as_ref() == Some(source))

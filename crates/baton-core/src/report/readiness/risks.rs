@@ -13,7 +13,7 @@ use crate::{
 pub(super) const REASONS: [Reason; 4] =
     [Reason::Locked, Reason::MissingRights, Reason::ReplicaCannotFollow, Reason::Checking];
 
-/// The failover that would run now.
+/// The predicted failover: the old primary, the server that would be promoted, and the replicas.
 pub(super) struct Plan<'a> {
     pub(super) old: Option<(&'a ServerAddr, &'a Observation)>,
     pub(super) chosen: (&'a ServerAddr, &'a Observation),
@@ -23,7 +23,8 @@ pub(super) struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    /// The most serious risk, as a condition's reason and message.
+    /// Returns the most serious risk to the predicted failover, as the reason and message of the `FailoverReady`
+    /// condition.
     pub(super) fn risk(&self) -> Option<(Reason, String)> {
         let checks = [
             (Reason::Locked, Self::locked as fn(&Self) -> Option<String>),
@@ -70,7 +71,7 @@ impl Plan<'_> {
         ))
     }
 
-    /// The replicas that work now and could not follow the chosen server.
+    /// Describes the first replica that works now but could not replicate from the new primary, if there is one.
     pub(super) fn stranded(&self) -> Option<String> {
         let (chosen, source) = self.chosen;
         let cannot_follow = |(addr, seen): (&ServerAddr, &Observation)| {
