@@ -62,9 +62,9 @@ pub struct SelectionInput<'a> {
     pub replicas: &'a BTreeMap<ServerAddr, Observation>,
     /// Replicas that cannot be probed, with the reason.
     pub absent: &'a BTreeMap<ServerAddr, String>,
-    /// Servers whose promotion failed in this recovery, with the reason.
+    /// Servers whose promotion failed earlier in this recovery, with the reason.
     pub rejected: &'a BTreeMap<ServerAddr, String>,
-    /// Server that the user requested. If set, no other server may be chosen.
+    /// Server that the user asked to promote. If set, no other server may be chosen.
     pub wanted: Option<&'a ServerAddr>,
     /// UUIDs of the servers that this recovery chose earlier. Their own transactions are not errant: they are epoch
     /// rows, or client writes made after this recovery made the server writable.
@@ -83,30 +83,30 @@ pub struct SelectionInput<'a> {
 pub struct Chosen {
     /// Server address.
     pub server: ServerAddr,
-    /// All transactions that the server has received or executed, including those that it gets by catching up.
+    /// All transactions that the chosen server has received or executed, including those that it gets by catching up.
     pub set: GtidSet,
-    /// Set if the server must first replicate missing transactions from another replica.
+    /// The catch-up to run before the promotion, if the chosen server lacks transactions that another replica has.
     pub catch_up: Option<CatchUp>,
-    /// Confirmed commits that the server lacks, as far as that is known.
+    /// Confirmed commits that the chosen server lacks, as far as that is known.
     pub loss: Loss,
 }
 
 /// A catch-up of the chosen server from a more advanced replica, before its promotion (safety.md, "Failing over", 5).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatchUp {
-    /// The most advanced replica, used as a temporary source.
+    /// The most advanced replica, used as the chosen server's temporary replication source.
     pub from: ServerAddr,
-    /// Time limit in milliseconds. `None` (no limit) if no other server can be promoted instead.
+    /// Time limit of the catch-up, in milliseconds. `None` (no limit) if no other server can be promoted instead.
     pub patience_ms: Option<u64>,
 }
 
 /// Reason why no server can be promoted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoCandidate {
-    /// No replica answers.
+    /// No replica of the old primary responds.
     #[error("the primary has no replica that responds")]
     NobodyAnswers,
-    /// Every replica is excluded.
+    /// Every replica is excluded from promotion.
     #[error("every replica is excluded from promotion")]
     NobodyEligible,
     /// Two replicas each have transactions that the other lacks.
@@ -118,7 +118,7 @@ pub enum NoCandidate {
     /// Data loss is neither known nor ruled out, and `failover.dataLoss` is `Refuse`.
     #[error("confirmed writes could be lost, and failover.dataLoss is Refuse")]
     MayLose,
-    /// Only excluded servers have every transaction that may have been confirmed.
+    /// Only servers that are excluded from promotion have every transaction that may have been confirmed to a client.
     #[error(
         "the most advanced replica {0} is excluded from promotion, and the eligible replicas lack transactions that \
          may be confirmed writes"
@@ -136,13 +136,14 @@ pub enum NoCandidate {
 /// Result of candidate selection, with the reasons.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// Verdict for every replica, best first.
+    /// Verdict on every replica as a promotion candidate, best first.
     pub candidates: Vec<CandidateRecord>,
     /// The chosen server, or the reason why there is none.
     pub outcome: Result<Chosen, NoCandidate>,
 }
 
-/// Returns the policy's facts about a server. A missing zone or region is filled in from the server's query results.
+/// Returns the spec's facts about a server, such as its zone and promotion rule. A missing zone or region is filled in
+/// from the results of the user-defined queries on that server.
 #[must_use]
 pub fn facts_of(addr: &ServerAddr, seen: Option<&Observation>, policy: &Policy) -> ServerFacts {
     let mut facts = policy.servers.get(addr).cloned().unwrap_or_default();
@@ -328,7 +329,8 @@ fn rank(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
     Some(((idle, fresh), handicap(seen), rule, stranded, zone, region, unapplied, lost, seen.identity.version.number))
 }
 
-/// Checks whether a replica was replicating until now. One that was not is already lost, whichever server is chosen.
+/// Checks whether a replica was replicating until the primary failed. If it was not, it is lost whichever server is
+/// promoted.
 pub(crate) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
     // The failover may have stopped the receiver, so its state is no evidence. Its last error survives the stop.
     let broken = |channel: &Channel| {

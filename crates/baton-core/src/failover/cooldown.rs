@@ -27,15 +27,15 @@ const BUDGET: usize = 3;
 pub struct Past {
     /// Name of the `MysqlFailover` record.
     pub name: String,
-    /// Final or current phase.
+    /// Final or current phase of the recovery.
     pub phase: Phase,
     /// Time since the recovery began, in milliseconds.
     pub age_ms: u64,
     /// Whether a user has acknowledged the recovery.
     pub acknowledged: bool,
-    /// The new primary.
+    /// The server that the recovery chose as the new primary.
     pub made: Option<ServerAddr>,
-    /// The old primary.
+    /// The primary that the recovery replaced.
     pub old: Option<ServerAddr>,
     /// Whether the recovery only made the existing primary writable again.
     pub reopened: bool,

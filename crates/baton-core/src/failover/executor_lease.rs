@@ -1,4 +1,5 @@
-//! The executor lease: how long a Job may act after it has claimed a failover record (safety.md, "Who executes").
+//! The executor lease: how long a Job may act after it has claimed a `MysqlFailover` record (safety.md, "Who executes a
+//! failover").
 //!
 //! The rules are those of the leader's Lease. Validity is counted from before the renewal request was sent. It is
 //! shorter than the time that others wait after the last change they saw. An expired executor lease is never renewed.
@@ -10,7 +11,7 @@ use crate::{
     rules::{Rule, holds},
 };
 
-/// A Job's executor lease on a record.
+/// The time-limited right of a Job to execute the recovery in a `MysqlFailover` record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExecutorLease {
     timing: Timing,
@@ -18,7 +19,8 @@ pub struct ExecutorLease {
 }
 
 impl ExecutorLease {
-    /// Creates the executor lease for a successful claim that was sent at `started` and answered at `now`.
+    /// Creates the executor lease after a Job has claimed a `MysqlFailover` record. The write was sent at `started` and
+    /// answered at `now`.
     #[must_use]
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
         let mut right = Self { timing, until: None };
@@ -31,32 +33,34 @@ impl ExecutorLease {
         Some(from.plus_ms(self.timing.deadline_ms()))
     }
 
-    /// Returns the time until which this process is the only executor, or `None` if the lease has ended.
+    /// Returns the time until which this Job is the only executor of the recovery, or `None` if its executor lease has
+    /// ended.
     #[must_use]
     pub fn until(&self) -> Option<Mono> {
         self.until
     }
 
-    /// Extends the lease after a renewal that was sent at `started` and answered at `now`, unless it has already
-    /// expired.
+    /// Extends the executor lease after a renewal that was sent at `started` and answered at `now`, unless it has
+    /// already expired.
     pub fn renewed(&mut self, started: Mono, now: Mono) {
         self.until = self.until.filter(|until| now < *until).and_then(|_| self.valid_until(started));
         self.pass(now);
     }
 
-    /// Ends the lease because another executor has taken over the record.
+    /// Ends the executor lease because another executor has taken over the `MysqlFailover` record.
     pub fn lost(&mut self) {
         self.until = None;
     }
 
-    /// Ends the lease if it has expired at `now`. Returns whether the Job may still act.
+    /// Ends the executor lease if it has expired at `now`. Returns whether the Job may still act.
     pub fn pass(&mut self, now: Mono) -> bool {
         self.until = self.until.filter(|until| now < *until);
         self.until.is_some()
     }
 }
 
-/// Checks whether a record held for a Job, and seen unchanged since `since`, may be taken over at `now`.
+/// Checks whether the leader may take over, at `now`, a `MysqlFailover` record that is reserved for a Job and has been
+/// unchanged since `since`.
 #[must_use]
 pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)

@@ -26,7 +26,7 @@ pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
 pub fn plan(wanted: &[HookSpec], part: FailedRole, cause: &Cause) -> Vec<Run> {
     let applies = |event: Event| match event {
         Event::OnFailureDetection => !cause.is_forced() && !cause.is_switchover(),
-        // These hooks run before the recovery's record exists.
+        // `PreSwitchover` hooks run before the recovery's `MysqlFailover` record exists.
         Event::PreSwitchover => false,
         Event::PostSwitchover => cause.is_switchover(),
         // Making the current primary writable again replaces no server, so no failover hook runs.
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(happens(Phase::Refused), [Event::PostUnsuccessfulFailover]);
     }
 
-    /// Returns the names of the hooks that should be running, given the result of each run.
+    /// Returns the names of the hooks that should be running, given the result of each hook run.
     fn running(wanted: &[HookSpec], ended: &[Option<bool>]) -> Vec<String> {
         let record = recovery(7, "a", &addr("p"));
         let runs = runs(wanted, |event| event == Event::PreFailover);

@@ -56,12 +56,12 @@ use crate::model::{
 /// Progress of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum Phase {
-    /// The record exists. No server has been changed yet.
+    /// The `MysqlFailover` record exists. No server has been changed yet.
     #[default]
     Pending,
     /// Receivers are being stopped, so that the old primary gets no more semi-sync ACKs.
     Fencing,
-    /// The candidates are being compared.
+    /// The promotion candidates are being compared.
     Choosing,
     /// The chosen server is being promoted.
     Promoting,
@@ -73,7 +73,7 @@ pub enum Phase {
     Succeeded,
     /// The recovery was aborted. Fencing was undone where possible.
     Failed,
-    /// The recovery was refused. The record's message gives the reason.
+    /// The recovery was refused. [`Recovery::message`] gives the reason.
     Refused,
 }
 
@@ -84,7 +84,7 @@ impl Phase {
         matches!(self, Self::Succeeded | Self::Failed | Self::Refused)
     }
 
-    /// Checks whether the new primary has been made writable by this phase.
+    /// Checks whether a recovery in this phase has already made the new primary writable.
     #[must_use]
     pub fn promoted(self) -> bool {
         matches!(self, Self::Writable | Self::Completing | Self::Succeeded)
@@ -100,19 +100,20 @@ pub const SWITCHOVER: &str = "Switchover";
 /// Role of the failed server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum FailedRole {
-    /// The primary. Another server is promoted in a new epoch.
+    /// The primary failed. Another server is promoted in a new epoch.
     #[default]
     Primary,
-    /// A replica that was the source of other replicas. These are repointed, and the primary is unchanged.
+    /// A replica that was the source of other replicas failed. Those replicas are repointed, and the primary is
+    /// unchanged.
     IntermediatePrimary,
 }
 
 /// The trigger of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
-    /// Analysis code, or [`FORCED`].
+    /// Analysis code of the failure, such as `DeadPrimary`, or else [`FORCED`] or [`SWITCHOVER`].
     pub analysis: String,
-    /// The affected server.
+    /// The server that failed or is to be replaced.
     pub server: ServerAddr,
     /// Reason given by the user; empty for automatic recoveries.
     pub reason: String,
@@ -157,31 +158,31 @@ impl Cause {
 pub struct Switchover {
     /// Name of the object that requested the switchover.
     pub name: String,
-    /// UID of that object.
+    /// UID of the object that requested the switchover.
     pub uid: String,
     /// Maximum time for which writes may be blocked, in milliseconds. After that, the old primary is made writable
     /// again.
     pub max_block_ms: u64,
-    /// Name of the requester, if given.
+    /// Name of the user who requested the switchover, if given.
     #[serde(default)]
     pub requested_by: String,
 }
 
-/// Returns the name of the record for `epoch`. Every operator replica derives the same name, so the record is created
-/// at most once.
+/// Returns the name of the `MysqlFailover` record for `epoch`. Every operator replica derives the same name, so the
+/// record is created at most once.
 #[must_use]
 pub fn record_name(cluster: &str, epoch: Epoch) -> String {
     format!("{cluster}-{epoch}")
 }
 
-/// An observation that supports the recovery.
+/// An observation that supports the decision to start the recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Server on which it was observed.
+    /// Server on which the observation was made.
     pub server: ServerAddr,
     /// Description of the observation.
     pub saw: String,
-    /// Time relative to the first sign of the failure, in milliseconds; negative if earlier.
+    /// Time of the observation relative to the first sign of the failure, in milliseconds; negative if earlier.
     pub at_ms: i64,
 }
 
@@ -196,7 +197,7 @@ pub enum Verdict {
     Excluded,
 }
 
-/// A candidate and its verdict.
+/// A promotion candidate and its verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CandidateRecord {
     /// Server address.
@@ -218,7 +219,7 @@ pub enum Loss {
     Unknown,
 }
 
-/// Result of a step.
+/// Result of a step, that is, of one action on a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The step succeeded.
@@ -241,18 +242,19 @@ impl Outcome {
     }
 }
 
-/// A step executed on a server.
+/// One action that a recovery or a `MysqlOperation` executed on a server, with its timing and result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepRecord {
     /// Name of the action.
     pub step: String,
-    /// Server on which it ran.
+    /// Server on which the action ran.
     pub server: ServerAddr,
-    /// Start time, in milliseconds since the first sign of the failure.
+    /// Start time of the action, in milliseconds since the first sign of the failure or the start of the
+    /// `MysqlOperation`.
     pub started_ms: u64,
-    /// Duration in milliseconds.
+    /// Duration of the action, in milliseconds.
     pub took_ms: u64,
-    /// Result of the step.
+    /// Result of the action.
     pub outcome: Outcome,
 }
 
@@ -265,22 +267,23 @@ pub struct JobRecord {
     pub problem: String,
 }
 
-/// A reservation of an unfinished record for a Job: the record was handed off to the Job, or the Job has claimed it.
-/// The leader does not resume the recovery meanwhile.
+/// A reservation of an unfinished `MysqlFailover` record for a Job: the record was handed off to the Job, or the Job
+/// has claimed it. The leader does not resume the recovery meanwhile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobReservation {
-    /// Resource version of the record that shows the reservation.
+    /// `resourceVersion` of the `MysqlFailover` in which the reservation was seen.
     pub version: String,
-    /// Time after which the leader takes over if the record still has this version, in milliseconds.
+    /// Time after which the leader takes over from the Job if the `MysqlFailover` still has this version, in
+    /// milliseconds.
     pub patience_ms: u64,
-    /// Explanation to report when the leader takes over.
+    /// Explanation to report when the leader takes over from the Job.
     pub reason: String,
 }
 
 /// The persisted state of one recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Name of the `MysqlFailover` that stores it.
+    /// Name of the `MysqlFailover` whose status stores the recovery.
     pub record: String,
     /// Role of the failed server.
     pub part: FailedRole,
@@ -299,9 +302,9 @@ pub struct Recovery {
     pub candidate: Option<ServerAddr>,
     /// Switchover request, if this is a switchover.
     pub switchover: Option<Switchover>,
-    /// Observations that support the recovery.
+    /// Observations that support the decision to start the recovery.
     pub evidence: Vec<Evidence>,
-    /// Verdict for each candidate.
+    /// Verdict for each promotion candidate.
     pub candidates: Vec<CandidateRecord>,
     /// Address of the primary being replaced.
     pub old_primary: ServerAddr,
@@ -338,9 +341,9 @@ pub struct Recovery {
     pub wait_count: u32,
     /// Whether the semi-sync settings guaranteed that every confirmed commit was on `wait_count` replicas.
     pub lossless: bool,
-    /// Steps executed, oldest first. The length is bounded.
+    /// Actions that the recovery executed on servers, oldest first. The length is bounded.
     pub steps: Vec<StepRecord>,
-    /// Time at which the record was first persisted, in Unix milliseconds; `None` before that.
+    /// Time at which the `MysqlFailover` record was first persisted, in Unix milliseconds; `None` before that.
     pub began_ms: Option<u64>,
     /// Times of the recovery's milestones.
     pub timings: Timings,
@@ -353,7 +356,7 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Maximum number of steps kept in a record. Further steps are only logged.
+    /// Maximum number of steps kept in a `MysqlFailover` record. Further steps are only logged.
     pub const STEPS_MAX: usize = 200;
 
     /// Maximum length of [`Self::old_primary_set`] as text, in bytes.
@@ -363,12 +366,12 @@ impl Recovery {
     /// limit, because the next executor must know that this server's own transactions are not errant.
     pub const LEFT: &str = "LeftForAnother";
 
-    /// Returns the servers that were chosen and later replaced by another choice.
+    /// Returns the servers that were chosen for promotion and later abandoned for another server.
     pub fn left(&self) -> impl Iterator<Item = &ServerAddr> {
         self.steps.iter().filter(|step| step.step == Self::LEFT).map(|step| &step.server)
     }
 
-    /// Returns the old primary's semi-sync guarantee as persisted in the record.
+    /// Returns the old primary's semi-sync guarantee as persisted in the `MysqlFailover` record.
     #[must_use]
     pub fn durability(&self) -> Durability {
         Durability {
@@ -425,7 +428,7 @@ mod tests {
         testing::{record::recovery, snapshot::addr},
     };
 
-    /// Returns the number of steps that a record keeps of attempts that fail with `errors`.
+    /// Returns how many steps a `MysqlFailover` record keeps after three attempts of an action that fail with `errors`.
     fn steps_kept(errors: [ActionError; 3]) -> usize {
         let mut record = recovery(1, "a", &addr("p"));
         record.steps.clear();

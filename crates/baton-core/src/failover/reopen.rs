@@ -18,11 +18,12 @@ use crate::{
     rules::{Rule, holds},
 };
 
-/// Minimum time for which the primary must have been read-only, in milliseconds. A user may be working on it.
+/// Minimum time for which the primary must have been read-only before Baton makes it writable, in milliseconds. A user
+/// may be working on it.
 const READ_ONLY_MIN_MS: u64 = 3000;
-/// Maximum number of attempts within the cooldown before a user must intervene.
+/// Maximum number of attempts to make the primary writable within the cooldown, before a user must intervene.
 const ATTEMPTS_MAX: usize = 3;
-/// Backoff after a failed attempt, in milliseconds.
+/// Backoff after a failed attempt to make the primary writable, in milliseconds.
 const BACKOFF_MS: u64 = 30_000;
 
 /// The decision about a read-only primary.
@@ -95,8 +96,8 @@ fn forbidden_by_spec(primary: &ServerAddr, policy: &Policy) -> Option<String> {
     }
 }
 
-/// Returns the reason why earlier attempts forbid another one. If the primary is read-only again after a success, that
-/// is presumably deliberate. Repeated failures need a user's attention.
+/// Returns why earlier attempts to make the primary writable forbid another one. If the primary is read-only again
+/// after a success, that is presumably deliberate. Repeated failures need a user's attention.
 fn cooldown_reason(policy: &Policy, past: &[Past]) -> Option<String> {
     let recent = |past: &&Past| past.reopened && !past.acknowledged && past.age_ms < policy.failover.block_ms;
     let recent: Vec<_> = past.iter().filter(recent).collect();
@@ -111,7 +112,8 @@ fn cooldown_reason(policy: &Policy, past: &[Past]) -> Option<String> {
     backoff_reason(past)
 }
 
-/// Returns the reason to back off after a recent failed attempt. This also applies to explicit requests.
+/// Returns the reason to back off after a recent failed attempt to make the primary writable. This also applies when a
+/// user requests the change.
 fn backoff_reason(past: &[Past]) -> Option<String> {
     let recent_failure =
         |past: &&Past| past.reopened && !past.phase.promoted() && !past.acknowledged && past.age_ms < BACKOFF_MS;

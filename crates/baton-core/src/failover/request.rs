@@ -24,16 +24,16 @@ use crate::{
 /// Maximum wait for probes to show whether an unresponsive primary is dead, in milliseconds.
 const DIAGNOSIS_WAIT_MS: u64 = 5000;
 
-/// Minimum age of a request before it is refused for lack of a candidate, in milliseconds. Servers are probed at
-/// different times, so a single snapshot can be misleading.
+/// Minimum age of a failover request before it is refused for lack of a candidate, in milliseconds. Servers are probed
+/// at different times, so a single snapshot can be misleading.
 const REFUSAL_DELAY_MS: u64 = 2000;
 
 /// A user's request for a failover or switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// Name of the requesting object.
+    /// Name of the Kubernetes object that requests the failover or switchover.
     pub record: String,
-    /// UID of the requesting object.
+    /// UID of the Kubernetes object that requests the failover or switchover.
     pub uid: String,
     /// The server to replace. `None` means the current primary.
     pub server: Option<ServerAddr>,
@@ -47,20 +47,21 @@ pub struct Request {
     pub skip_hooks: bool,
     /// Servers that the user declares permanently gone.
     pub gone: Vec<ServerAddr>,
-    /// The name and message of a check that the request fails regardless of the servers' state.
+    /// The name and message of a check that the failover or switchover request fails regardless of the servers' state.
     pub problem: Option<(&'static str, String)>,
     /// The switchover options, or `None` for a failover.
     pub switchover: Option<SwitchoverOptions>,
 }
 
-/// The decision about a request.
+/// The decision about a failover or switchover request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// Wait for more probes, or for the target to be repointed first (see [`to_move`]).
+    /// Wait for more probes, or for the switchover's target to be repointed first (see [`to_move`]).
     Wait,
-    /// The switchover's checks fail now but may pass later. Other requests go first in the meantime.
+    /// The switchover's pre-checks fail now but may pass later. Other failover and switchover requests go first in the
+    /// meantime.
     PutOff(Box<Checked>),
-    /// Refuse the request, for this reason.
+    /// Refuse the failover or switchover, for this reason.
     Refuse(String),
     /// Start the failover.
     Begin {
@@ -73,7 +74,7 @@ pub enum Answer {
     SwitchOver(Box<Checked>),
 }
 
-/// Decides about a request that has been open for `open_ms`.
+/// Decides about a failover or switchover request that has been waiting for `open_ms` milliseconds.
 #[must_use]
 pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Answer {
     if let Some((options, None)) = request.switchover.map(|options| (options, &request.problem)) {
@@ -107,7 +108,8 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
     }
 }
 
-/// Returns the switchover's target if it must first be repointed to replicate directly from the primary.
+/// Returns the server that a switchover is to promote, if it must first be repointed to replicate directly from the
+/// primary.
 #[must_use]
 pub fn to_move<'a>(request: &'a Request, snapshot: &Snapshot, policy: &Policy) -> Option<&'a ServerAddr> {
     let wanted = request.candidate.as_ref().filter(|_| request.switchover.is_some_and(|options| !options.dry_run))?;
@@ -155,7 +157,7 @@ pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
     gone.iter().find_map(there)
 }
 
-/// Checks the replicas of a server that was declared gone. Refuses the request if one still receives from that server,
+/// Checks the replicas of a server that was declared gone. Refuses the failover if one still receives from that server,
 /// and waits if the probes are not conclusive yet.
 fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
     let since = snapshot.servers.get(gone)?.mute_since?;

@@ -25,30 +25,31 @@ use crate::{
     report::readiness,
 };
 
-/// Maximum replication lag of the target, in seconds. More lag would prolong the write outage.
+/// Maximum replication lag of the switchover target (the server to promote), in seconds. More lag would prolong the
+/// write outage.
 const LAG_S: u64 = 3;
 /// Time waiting for a semi-sync ACK after which commits count as hung, in milliseconds.
 const HANG_MS: u64 = 2000;
-/// Name of the check that no failover, operation or other switchover is running.
+/// Name of the pre-check that no failover, `MysqlOperation` or other switchover is running.
 pub const IDLE: &str = "NothingElseUnderWay";
-/// Name of the check that the target replicates from the primary.
+/// Name of the pre-check that the switchover target replicates from the primary.
 const REPLICATES: &str = "TargetReplicates";
 
 /// Options of a switchover request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SwitchoverOptions {
-    /// Whether to run only the checks.
+    /// Whether to run only the pre-checks, without switching over.
     pub dry_run: bool,
     /// Maximum time for which writes may be blocked, in milliseconds.
     pub max_block_ms: u64,
-    /// Time for which failed checks are repeated, in milliseconds.
+    /// Time for which failed pre-checks are repeated, in milliseconds.
     pub patience_ms: u64,
 }
 
-/// Result of one pre-check.
+/// Result of one pre-check of a switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// Machine-readable name.
+    /// Machine-readable name of the pre-check, such as `PrimaryHealthy`.
     pub name: &'static str,
     /// Whether the check passed.
     pub passed: bool,
@@ -56,7 +57,7 @@ pub struct Check {
     pub detail: String,
 }
 
-/// Results of all pre-checks.
+/// Results of all pre-checks of a switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checked {
     /// Current primary; `None` if it is unknown.
@@ -77,14 +78,14 @@ impl Checked {
         Self { from: None, to: None, checks, waits: false }
     }
 
-    /// Returns the result for a requested target that could not be repointed to the primary.
+    /// Returns the failed pre-check for a switchover target that could not be repointed to the primary.
     #[must_use]
     pub fn unmoved(to: &ServerAddr, reason: &str) -> Self {
         let why = format!("failed to repoint {to} to the primary: {reason}");
         Self { to: Some(to.clone()), ..Self::refused(REPLICATES, &why) }
     }
 
-    /// Returns the primary and the target if all checks passed.
+    /// Returns the primary and the server to promote, if all pre-checks passed.
     #[must_use]
     pub fn servers(&self) -> Option<(&ServerAddr, &ServerAddr)> {
         let passed = self.checks.iter().all(|check| check.passed);
@@ -96,16 +97,17 @@ impl Checked {
     pub fn objections(&self) -> String {
         let failed = self.checks.iter().filter(|check| !check.passed).map(|check| check.detail.as_str());
         let mut failed: Vec<_> = failed.collect();
-        // A more specific check may repeat the target's exclusion reason. Both take the text from `candidate`.
+        // A more specific pre-check may repeat the switchover target's exclusion reason. Both take the text from
+        // `failover::candidate`.
         failed.dedup();
         failed.join("; ")
     }
 }
 
-/// Runs all pre-checks. `wanted` is the target that the user requested, if any. Returns `None` if more probes are
-/// needed first.
+/// Runs all pre-checks of a switchover. `wanted` is the server that the user asked to promote, if any. Returns `None`
+/// if more probes are needed first.
 ///
-/// The caller ensures that no failover, operation or other switchover is running.
+/// The caller ensures that no failover, `MysqlOperation` or other switchover is running.
 #[must_use]
 pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
@@ -124,13 +126,14 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     let chosen = choose(wanted, snapshot, policy, from);
     let to = chosen.as_ref().ok().cloned();
     checks.push(result("TargetEligible", chosen.map(|to| format!("{to} can be promoted"))));
-    // Run the remaining checks even for an ineligible requested target, so that the user sees all problems at once.
+    // Run the remaining pre-checks even if the requested server cannot be promoted, so that the user sees all problems
+    // at once.
     checks.extend(to.as_ref().or(wanted).and_then(|to| fit(snapshot, policy, from, to)).into_iter().flatten());
     Some(Checked { from: Some(from.clone()), to, checks, waits: false })
 }
 
-/// Runs the pre-checks for a target that replicates through another replica, as if it had been repointed to the
-/// primary. Returns `None` if `wanted` is not such an indirect replica.
+/// Runs the pre-checks for a switchover target that replicates through another replica, as if it had been repointed to
+/// the primary. Returns `None` if `wanted` is not such an indirect replica.
 #[must_use]
 pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
@@ -153,7 +156,8 @@ pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) ->
     Some(checked)
 }
 
-/// Returns how long writes were blocked, in milliseconds. Returns `None` if they were never blocked or still are.
+/// Returns how long a switchover blocked writes, in milliseconds. Returns `None` if they were never blocked or still
+/// are.
 #[must_use]
 pub fn write_block_ms(recovery: &Recovery) -> Option<u64> {
     let mut steps = recovery.steps.iter();
@@ -222,8 +226,8 @@ pub fn choose(
     }
 }
 
-/// Runs the checks on the target other than its eligibility. Returns `None` if it is unreachable or does not replicate
-/// directly from the primary.
+/// Runs the pre-checks on the switchover target other than its eligibility. Returns `None` if it is unreachable or does
+/// not replicate directly from the primary.
 fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> Option<Vec<Check>> {
     let state = snapshot.servers.get(to)?;
     let seen = state.answering()?;
@@ -262,8 +266,8 @@ fn no_errant_transactions(
     }
 }
 
-/// Checks that most replicas could replicate from the target, given their versions. During an upgrade some cannot, and
-/// the detail names them.
+/// Checks that most replicas could replicate from the switchover target, given their versions. During an upgrade some
+/// cannot, and the check's message names them.
 fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &Observation)) -> Result<String, String> {
     let older = |other: &Observation| other.identity.version.series() < seen.identity.version.series();
     let replicas = snapshot.replicas_of(from).into_iter().filter(|(addr, _)| *addr != to);
@@ -293,7 +297,7 @@ fn replication_account(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, 
     }
 }
 
-/// Checks that the target's lag is small enough to catch up right after writes are blocked.
+/// Checks that the switchover target's lag is small enough to catch up right after writes are blocked.
 fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     match channel.seconds_behind {
         Some(lag_s) if lag_s <= LAG_S => Ok(format!("the replication lag of {to} is at most {LAG_S} s")),
@@ -302,8 +306,8 @@ fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     }
 }
 
-/// Checks that the target has the semi-sync source plugin, and that enough replicas other than the old primary can send
-/// it ACKs.
+/// Checks that the switchover target has the semi-sync source plugin, and that enough replicas other than the old
+/// primary can send it ACKs.
 fn enough_semi_sync_replicas(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -318,7 +322,7 @@ fn enough_semi_sync_replicas(
     let replicas = snapshot.replicas_of(from).into_iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let others: BTreeMap<_, _> = replicas.filter(can).collect();
     let (needed, able) = match policy.semi_sync.map(|spec| spec.on(next.identity.version)) {
-        // With managed semi-sync, only the replicas selected for the target will send ACKs.
+        // If Baton manages semi-sync, only the semi-sync replicas that it selects for the new primary will send ACKs.
         Some(spec) if durability.wait_count > 0 => {
             let choice = selection::choose((to, next), &others, &durability.ackers, policy, spec);
             (spec.acks, choice.ackers.len())

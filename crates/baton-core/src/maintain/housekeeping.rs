@@ -26,7 +26,7 @@ use crate::{
     model::{action::Action, id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot},
 };
 
-/// Returns the actions that are due now. For each server, the most urgent action comes first.
+/// Returns the housekeeping actions that are due now. For each server, the most urgent action comes first.
 #[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
@@ -70,8 +70,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
             due.push(duty);
         }
     }
-    // Actions on outside feeds and scheduled events go first. They back off by themselves, and a feed can keep an old
-    // primary from rejoining.
+    // Actions on outside feeds (replication from outside the cluster) and on scheduled events go first. They back off
+    // by themselves, and a feed can keep an old primary from rejoining.
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
     moves.retain(|duty| !due.iter().any(|other| other.server == duty.server && other.action == Action::Fence));
     moves.extend(due);

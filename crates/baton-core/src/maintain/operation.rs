@@ -25,23 +25,23 @@ use crate::{
     },
 };
 
-/// Time limit of an operation, in milliseconds.
+/// Time limit of a `MysqlOperation`, in milliseconds.
 const TIME_LIMIT_MS: u64 = 120_000;
 /// Time limit of an operation that a switchover waits for, in milliseconds.
 const HURRIED_LIMIT_MS: u64 = 15_000;
-/// Maximum wait for a precondition before an operation has started, in milliseconds.
+/// Maximum wait for a precondition before a `MysqlOperation` has started, in milliseconds.
 const PRECONDITION_WAIT_MS: u64 = 5000;
 /// Maximum wait for the start of the recovery that makes the primary writable, in milliseconds.
 const MAKE_WRITABLE_MS: u64 = 10_000;
 /// Delay before the result of an action is evaluated, in milliseconds. A replication thread may stop shortly after it
 /// was started.
 const SETTLE_MS: u64 = 1000;
-/// Number of failed actions after which the operation fails.
+/// Number of failed actions after which a `MysqlOperation` fails.
 const FAILURES_MAX: u32 = 3;
-/// Maximum number of steps that are reported.
+/// Maximum number of executed actions that the status of a `MysqlOperation` lists.
 const STEPS_MAX: usize = 50;
 
-/// The requested change. "The server" is the server that the operation names.
+/// The change that a `MysqlOperation` requests. "The server" is the server that the operation names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
     /// Repoint the server to the given source, or to the primary if `None`.
@@ -82,7 +82,7 @@ pub enum Task {
     DelayReplication(u32),
 }
 
-/// An operation that a user has requested.
+/// A one-time change to replication that a user has requested, normally with a `MysqlOperation`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
     /// Name of the `MysqlOperation`.
@@ -93,9 +93,9 @@ pub struct Operation {
     pub wanted: Result<(ServerAddr, Task), String>,
     /// Whether the status shows that the operation has been started, possibly by another leader.
     pub begun: bool,
-    /// Time of the request, in Unix milliseconds.
+    /// Time at which the operation was requested, in Unix milliseconds.
     pub asked_ms: u64,
-    /// The state that was persisted before a GTID reset.
+    /// The server UUID and GTID set that were persisted before `ResetErrant` cleared `gtid_executed`.
     pub kept: Option<Kept>,
 }
 
@@ -107,10 +107,10 @@ impl Operation {
     }
 }
 
-/// The phase of an operation.
+/// The phase of a `MysqlOperation`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// In progress.
+    /// The operation is in progress.
     Running,
     /// The requested state holds.
     Succeeded,
@@ -127,11 +127,11 @@ pub struct Report {
     pub name: String,
     /// UID of the `MysqlOperation`.
     pub uid: String,
-    /// Current phase.
+    /// Current phase of the operation.
     pub phase: Phase,
     /// The reason why the operation waits, failed or was refused, or a note on what remains undone.
     pub message: String,
-    /// Executed steps that are not persisted yet, oldest first.
+    /// Executed actions that are not yet persisted in the status, oldest first.
     pub steps: Vec<StepRecord>,
     /// The state to restore after a GTID reset. See [`Operation::kept`].
     pub kept: Option<Kept>,
@@ -140,14 +140,15 @@ pub struct Report {
 /// Returns the reason why a server cannot be repointed to the primary, or `None` if it can.
 #[must_use]
 pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<String> {
-    // The latest failover is not needed here, because it never forbids a move to the primary.
+    // The latest failover is not passed, because it never forbids repointing a server to the primary.
     match first_step(server, Task::Relocate(None), snapshot, policy, None) {
         Next::Do(_) | Next::Done(_) => None,
         Next::Wait(reason) | Next::Never(reason) => Some(reason),
     }
 }
 
-/// Returns the first step that the task would take if it were requested now. `last` is the latest failover.
+/// Returns the first step that a `MysqlOperation` with this `task` would take if it were requested now. `last` is the
+/// latest failover.
 #[must_use]
 pub fn first_step(
     server: &ServerAddr,
@@ -171,7 +172,7 @@ pub fn first_step(
     }
 }
 
-/// The next step of an operation.
+/// The next step of a `MysqlOperation`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Next {
     /// Execute these actions, at most one for each server.
@@ -184,23 +185,23 @@ pub enum Next {
     Never(String),
 }
 
-/// The state of one running operation.
+/// The in-memory state of one running `MysqlOperation`.
 #[derive(Debug, Clone)]
 pub struct OperationRun {
     operation: Operation,
     since: Mono,
-    /// Time limit in milliseconds.
+    /// Time limit of the operation, in milliseconds.
     limit_ms: u64,
     /// The replicas to move. For `Regroup`, `leader` is the replica that becomes their source.
     wanted: Option<BTreeSet<ServerAddr>>,
     leader: Option<ServerAddr>,
-    /// Whether the status is persisted, so that actions may start.
+    /// Whether the status of the `MysqlOperation` is persisted, so that actions may start.
     recorded: bool,
-    /// Whether an action has succeeded.
+    /// Whether any action of the operation has succeeded.
     acted: bool,
     /// Probes that began before this time may not show the result of the last action.
     settled_at: Mono,
-    /// Whether the last pass was waiting for the primary to be made writable.
+    /// Whether the operation, at its last evaluation, was waiting for the primary to be made writable.
     opening: bool,
     /// The running action of each server, with its start time.
     in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
@@ -209,7 +210,7 @@ pub struct OperationRun {
     phase: Phase,
     message: String,
     steps: Vec<StepRecord>,
-    /// Number of executed steps that are persisted.
+    /// Number of entries in `steps` that are already persisted in the status.
     written: usize,
 }
 
@@ -243,7 +244,7 @@ impl OperationRun {
         Self { limit_ms: HURRIED_LIMIT_MS, ..Self::new(operation, now) }
     }
 
-    /// Returns the current status.
+    /// Returns the current status of the `MysqlOperation`.
     #[must_use]
     pub fn report(&self) -> Report {
         Report {
@@ -260,7 +261,8 @@ impl OperationRun {
     #[must_use]
     pub fn opens(&self, now: Mono) -> Option<&ServerAddr> {
         let wanted = self.operation.wanted.as_ref().ok().map(|(server, _)| server);
-        // Check the time limit here too, because no pass evaluates the operation while that recovery cannot start.
+        // Check the time limit here too, because `Self::pass` is not called while the recovery that makes the primary
+        // writable cannot start.
         wanted.filter(|_| self.opening && self.recorded && now.since_ms(self.since) < MAKE_WRITABLE_MS)
     }
 
@@ -293,7 +295,7 @@ impl OperationRun {
         let probed_since = |from: Mono| answering().all(|seen| seen.began() >= from);
         let next = match self.operation.wanted.clone() {
             Err(problem) => Next::Never(problem),
-            // Older probes would miss a change that the user made just before the request.
+            // Older probes would miss a change that the user made just before requesting the operation.
             Ok(_) if !probed_since(self.since) => {
                 Next::Wait("not every server has been probed since the operation was requested".to_owned())
             }
@@ -321,14 +323,15 @@ impl OperationRun {
         Vec::new()
     }
 
-    /// Notes that the status was persisted with this process as the executor, so that actions may start.
+    /// Notes that the status of the `MysqlOperation` was persisted with this process as the executor, so that actions
+    /// may start.
     pub fn record(&mut self) {
         if !self.recorded {
             (self.recorded, self.written) = (true, self.steps.len());
         }
     }
 
-    /// Sets the GTIDs to keep across a reset. No further action starts until they are persisted.
+    /// Sets the GTIDs to restore after `gtid_executed` is reset. No further action starts until they are persisted.
     fn keep(&mut self, kept: Kept) {
         (self.operation.begun, self.operation.kept, self.recorded) = (self.begun(), Some(kept), false);
     }

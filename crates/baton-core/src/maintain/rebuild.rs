@@ -29,7 +29,7 @@ use crate::{
 /// The persisted rebuild status of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rebuild {
-    /// Current state.
+    /// Current state of the rebuild.
     pub state: State,
     /// The server whose data is cloned.
     pub donor: Option<ServerAddr>,
@@ -37,7 +37,7 @@ pub struct Rebuild {
     pub uuid: Option<String>,
     /// The server's errant transactions, which are exported and then discarded.
     pub extra: Option<GtidSet>,
-    /// Start time, or `None` if the server has not been changed.
+    /// Start time of the rebuild, or `None` if the server has not been changed.
     pub began: Option<Timestamp>,
     /// The reason why the rebuild waits or failed. May be empty.
     pub message: String,
@@ -46,7 +46,7 @@ pub struct Rebuild {
 /// The state of a rebuild.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// A precondition does not hold.
+    /// The rebuild has not started, because a precondition does not hold.
     Waiting,
     /// The server is being overwritten, or is about to be.
     Running,
@@ -137,7 +137,7 @@ pub struct Facts {
 /// The result of probing one server for a rebuild.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CloneProbe {
-    /// The ordinary observation.
+    /// The result of an ordinary probe of the server.
     pub look: Observation,
     /// The properties that matter for `CLONE`.
     pub facts: Facts,
@@ -150,11 +150,12 @@ pub struct DecisionInputs<'a> {
     pub policy: &'a Policy,
     /// The quarantined server.
     pub one: &'a Quarantined,
-    /// From the failover's record: the old primary's `server_uuid`, and the new primary's GTID set at its promotion.
+    /// From the `MysqlFailover` record: the old primary's `server_uuid`, and the new primary's GTID set at its
+    /// promotion.
     pub replaced: Option<(&'a str, &'a GtidSet)>,
-    /// Whether exactly the current errant set has been exported.
+    /// Whether exactly the server's current errant transactions have been exported.
     pub saved: bool,
-    /// Whether a rebuild of the server has already been started since that failover.
+    /// Whether a rebuild of the server has already been started since the failover that replaced it.
     pub rebuilt: bool,
     /// Whether a replication account is available.
     pub account: bool,
@@ -236,7 +237,7 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
     })
 }
 
-/// Checks the preconditions that need no probe.
+/// Checks the preconditions of a rebuild that need no probe.
 ///
 /// # Errors
 /// [`Refusal::Waits`] with the first precondition that fails.

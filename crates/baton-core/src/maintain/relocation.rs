@@ -112,7 +112,7 @@ impl Fate {
 /// The results of earlier attempts in one relocation.
 #[derive(Debug, Clone, Default)]
 pub struct Tried {
-    /// Moves, as (replica, source), that were refused or failed and must not be retried.
+    /// Pairs of (replica, new source) for which the repoint was refused or failed and must not be retried.
     pub in_vain: BTreeSet<(ServerAddr, ServerAddr)>,
     /// Replicas that have been moved. They count as siblings of the failed server.
     pub moved: BTreeSet<ServerAddr>,
@@ -122,14 +122,14 @@ pub struct Tried {
     pub direct: bool,
 }
 
-/// The plan for one pass of a relocation.
+/// The plan for one reconcile pass of a relocation, which moves the replicas of a failed intermediate primary.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// The outcome for every replica of the failed server.
     pub orphans: BTreeMap<ServerAddr, Fate>,
     /// Due actions, at most one for each server, with the reason.
     pub due: Vec<(ServerAddr, Action, &'static str)>,
-    /// Every server that was considered as a source, with its verdict.
+    /// Every server that was considered as a new replication source, with its verdict.
     pub candidates: Vec<CandidateRecord>,
 }
 
@@ -154,8 +154,8 @@ pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &Se
     Planner { cx, tried }.plan()
 }
 
-/// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one. `primary` must be
-/// responding.
+/// Returns the reason why a server should not be used as a replication source, or `None` if it is a reliable one.
+/// `primary` must be responding.
 #[must_use]
 pub fn unfit(
     snapshot: &Snapshot,
@@ -174,7 +174,8 @@ struct Planner<'a> {
     tried: &'a Tried,
 }
 
-/// The reliable sources: siblings of the failed server, and the nearest source above it.
+/// The reliable new sources: the other replicas of the failed server's source (its siblings), and the nearest server
+/// upstream of the failed one.
 struct Sources<'a> {
     siblings: Vec<&'a ServerAddr>,
     above: &'a ServerAddr,
@@ -271,7 +272,8 @@ impl<'a> Planner<'a> {
         Some(Fate::Waits(format!("waiting for {leader}, the replica's future source, to connect to its own source")))
     }
 
-    /// Chooses a sibling in any location, else the nearest source above the failed server, else the primary.
+    /// Chooses a replica's new source: a sibling of the failed server in any location, else the nearest server upstream
+    /// of the failed one, else the primary.
     fn elsewhere(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Fate {
         let Some(seen) = self.cx.answering(addr) else { return Fate::Absent("the server does not respond".to_owned()) };
         let siblings = self.best(addr, seen, sources.siblings.iter().copied());
@@ -322,7 +324,7 @@ impl<'a> Planner<'a> {
             let moves = |addr: &&ServerAddr| matches!(far.get(addr), Some(Fate::Moves(_))) && self.can_lead(addr);
             let count = |addr: &ServerAddr| self.cx.answering(addr).map_or(0, |seen| seen.total().count());
             let key = |addr: &&ServerAddr| (followers(addr).len(), count(addr));
-            // Remaining ties go to the lowest address.
+            // Among equally good replicas, the one with the lowest address is moved first.
             if let Some(leader) = group.iter().rev().copied().filter(moves).max_by_key(key) {
                 groups.push((leader, followers(leader)));
             }

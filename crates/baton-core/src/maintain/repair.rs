@@ -30,7 +30,7 @@ use crate::{
 /// The repairs that are possible now, and the reasons why others are not.
 #[derive(Debug, Clone, Default)]
 pub struct Repairs {
-    /// Due actions, at most one for each server.
+    /// Repair actions that are due, at most one for each server.
     pub due: Vec<PlannedAction>,
     /// For each server that cannot be repaired, the reason.
     pub reasons: BTreeMap<ServerAddr, String>,
@@ -98,7 +98,7 @@ impl Case<'_> {
         }
     }
 
-    /// Plans the repair of a replica whose source is not below the primary.
+    /// Plans the repair of a replica whose source does not receive the primary's writes.
     fn wrong_source(&self) -> Result<Due, String> {
         let ring = self.topology.rings.iter().any(|ring| ring.contains(self.addr));
         // A server that was only discovered may belong to another cluster. Rings and co-primaries are not repaired.

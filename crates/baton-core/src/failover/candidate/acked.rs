@@ -2,7 +2,7 @@
 
 use super::{Chosen, Decision, SelectionInput, decide};
 
-/// Maximum number of candidates to try.
+/// Maximum number of promotion candidates to try in search of one that would get enough semi-sync ACKs.
 const TRIED_MAX: usize = 8;
 
 /// Runs [`decide`], and skips a candidate for which `hangs` reports that too few semi-sync replicas would remain.

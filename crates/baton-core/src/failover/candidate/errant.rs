@@ -27,7 +27,8 @@ pub(super) fn errant(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Obse
     old_uuid.into_iter().chain(others).fold(unseen, |left, uuid| left.subtract(&left.of_source(uuid)))
 }
 
-/// Returns the part of `unseen` that came through an outside feed of the old primary after its last probe.
+/// Returns the transactions in `unseen` that reached the old primary after its last probe through an outside feed (a
+/// replication channel from outside the cluster).
 fn from_feeds(ballot: &SelectionInput<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
         return GtidSet::default();
@@ -37,7 +38,7 @@ fn from_feeds(ballot: &SelectionInput<'_>, seen: &Observation, unseen: &GtidSet)
     let received = seen.channels.iter().fold(GtidSet::default(), |all, channel| all.union(&channel.received));
     let not_received = match seen.identity.version.flavor {
         Flavor::MySql => unseen.subtract(&received),
-        // `unseen` names domains and servers, and a received position only domains.
+        // On MariaDB, `unseen` is keyed by domain and server ID, but a received position only by domain.
         Flavor::MariaDb => unseen.beyond(&received),
     };
     let replicas = ballot.replicas.values().map(|replica| replica.identity.uuid.as_str());
@@ -60,7 +61,7 @@ fn unseen_in_binlog(ballot: &SelectionInput<'_>, seen: &Observation) -> GtidSet 
     let logs = |old: &&Observation| old.settings.log_bin && old.settings.log_replica_updates;
     match (ballot.old.filter(logs), ballot.old_set) {
         (Some(old), _) => seen.written.binlog_extra(&old.written),
-        // An executor that never probed the old primary uses the position persisted in the record.
+        // An executor that never probed the old primary uses the GTID position persisted in the `MysqlFailover` record.
         (None, Some(set)) => seen.written.beyond(set),
         (None, None) => GtidSet::default(),
     }

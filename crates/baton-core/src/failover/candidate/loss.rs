@@ -1,4 +1,4 @@
-//! Data loss that a choice may cause, and whether `failover.dataLoss` allows it.
+//! Data loss that promoting a candidate may cause, and whether `failover.dataLoss` allows it.
 
 use super::{Chosen, NoCandidate, SelectionInput};
 use crate::{

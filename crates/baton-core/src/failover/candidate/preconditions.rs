@@ -134,7 +134,7 @@ fn lagging(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
     match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
         (Some(lag), _) => (lag >= max).then(|| format!("replication lag is at or above promotion.maxLag ({max} s)")),
         (None, Some(error)) => Some(format!("replication lag is unknown, and promotion.maxLag is set: {error}")),
-        // The query is not run while the primary is down, so a restarted operator has no sample.
+        // The lag query is not run while the primary is down, so a restarted operator has no lag sample.
         (None, None) => (!drained(seen)).then(|| {
             "replication lag is unknown, promotion.maxLag is set, and the relay log is not fully applied".to_owned()
         }),
@@ -196,7 +196,8 @@ pub(super) fn is_broken(seen: &Observation) -> bool {
     seen.channels.iter().any(|channel| !channel.applier_running || failed(channel))
 }
 
-/// Checks whether promoting the server might block or fail, or the server was not replicating faithfully.
+/// Checks whether promoting the server might block or fail (a lock or missing privileges), or its replication is broken
+/// or skips errors.
 pub(super) fn handicap(seen: &Observation) -> bool {
     seen.setup.skips_errors || seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
 }

@@ -1,4 +1,4 @@
-//! Hooks as configured in the spec, and the hook runs that are persisted in a recovery's record.
+//! Hooks as configured in the spec, and the hook runs that are persisted in a `MysqlFailover` record.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 pub enum Event {
     /// A failure was detected.
     OnFailureDetection,
-    /// The checks of a switchover have passed.
+    /// The pre-checks of a switchover have passed.
     PreSwitchover,
-    /// The record of a failover exists, and no server has been changed yet.
+    /// The `MysqlFailover` record of a failover exists, and no server has been changed yet.
     PreFailover,
     /// The new primary is writable.
     PostPrimaryFailover,
@@ -30,7 +30,7 @@ pub struct HookSpec {
     pub name: String,
     /// The events that trigger the hook.
     pub on: Vec<Event>,
-    /// Whether a failure of the hook on `PreFailover` or `PreSwitchover` aborts the operation.
+    /// Whether a failure of the hook on `PreFailover` or `PreSwitchover` aborts the failover or switchover.
     pub aborts: bool,
     /// Whether later hooks for the same event wait for this one.
     pub waits: bool,
@@ -40,7 +40,7 @@ pub struct HookSpec {
 }
 
 impl HookSpec {
-    /// Returns whether the operation that `event` precedes must wait for this hook.
+    /// Returns whether the failover or switchover that `event` precedes must wait for this hook.
     #[must_use]
     pub fn gates(&self, event: Event) -> bool {
         self.aborts && matches!(event, Event::PreSwitchover | Event::PreFailover)
@@ -52,7 +52,7 @@ impl HookSpec {
 pub struct Run {
     /// Name of the hook.
     pub hook: String,
-    /// The event that triggers the run.
+    /// The event that triggers the hook run.
     pub on: Event,
 }
 

@@ -1,14 +1,14 @@
 //! Free text in hook variables, reduced to characters that no shell reads as syntax.
 
-/// Variables that hold sentences written by users or servers.
+/// Hook variables that hold sentences written by users or servers.
 pub const SENTENCES: [&str; 4] = ["BATON_REASON", "BATON_MESSAGE", "BATON_LOG", "ORC_FAILURE_DESCRIPTION"];
-/// Variables that hold a name chosen freely by a user or a server.
+/// Hook variables that hold a name chosen freely by a user or a server.
 pub const FREE_NAMES: [&str; 2] = ["BATON_REQUESTED_BY", "ORC_SUCCESSOR_ALIAS"];
-/// The punctuation that plain text keeps. The dash is last so that `tr` reads no range.
+/// The punctuation that [`plain`] keeps in hook variables. The dash is last so that `tr` does not read it as a range.
 pub const PUNCTUATION: &str = ".,:/@+_-";
 
-/// Replaces everything but letters, digits, [`PUNCTUATION`] and the brackets of IPv6 addresses: with a space in a
-/// sentence, and with `_` in other values, which so stay one word.
+/// Sanitizes the value of a hook variable. Keeps letters, digits, [`PUNCTUATION`] and the brackets of IPv6 addresses.
+/// Any other character becomes a space if `sentence` is true, and otherwise `_`, so that the value stays one word.
 pub fn plain(value: &str, sentence: bool) -> String {
     let keeps = |c: char| c.is_alphanumeric() || PUNCTUATION.contains(c) || matches!(c, '[' | ']');
     let filler = if sentence { ' ' } else { '_' };

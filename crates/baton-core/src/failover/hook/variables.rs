@@ -16,12 +16,12 @@ use crate::{
     },
 };
 
-/// Maximum number of steps in `BATON_LOG`. The size of a process environment is limited.
+/// Maximum number of recovery steps in the hook variable `BATON_LOG`. The size of a process environment is limited.
 const STEPS_MAX: usize = 100;
 /// Maximum length of a failed step's error in `BATON_LOG`, in characters.
 const REASON_LEN_MAX: usize = 200;
 
-/// Inputs for the variables that the recovery's record does not hold.
+/// Inputs for the hook variables whose values are not in the `MysqlFailover` record.
 #[derive(Debug, Clone, Copy)]
 pub struct VariableSource<'a> {
     /// Namespace of the `MysqlCluster`.
@@ -34,17 +34,17 @@ pub struct VariableSource<'a> {
     pub policy: &'a Policy,
     /// Identity of this operator process.
     pub operator: &'a str,
-    /// Replicas of the old primary. Used if the record lists no candidates.
+    /// Replicas of the old primary. Used if the `MysqlFailover` record lists no candidates.
     pub replicas: &'a [ServerAddr],
     /// Display name of the new primary.
     pub successor: &'a str,
-    /// The user who requested the operation.
+    /// The user who requested the failover or switchover.
     pub requested_by: &'a str,
     /// The current wall-clock time, formatted.
     pub time: &'a str,
 }
 
-/// Names of all variables.
+/// Names of all environment variables that a hook gets.
 pub const NAMES: [&str; 45] = [
     "BATON_EVENT",
     "BATON_HOOK",
@@ -144,7 +144,7 @@ fn own(about: &VariableSource<'_>, recovery: &Recovery, run: &Run) -> [String; 2
     ]
 }
 
-/// Formats the last `STEPS_MAX` steps with their times, one per line.
+/// Formats the last `STEPS_MAX` steps of the recovery with their times, one per line, for `BATON_LOG`.
 fn log(recovery: &Recovery) -> String {
     let line = |step: &StepRecord| {
         let ended = match &step.outcome {

@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl Machine {
-    /// Aborts the recovery for `reason`, with `phase` as the final phase of the record.
+    /// Aborts the recovery for `reason`, with `phase` as the final phase of the `MysqlFailover` record.
     ///
     /// If clients may have written to a chosen server, the recovery is marked as blocked instead. It waits for that
     /// server, which may then be chosen again.
@@ -59,8 +59,8 @@ impl Machine {
         if self.old_must_be_reopened() {
             self.enter_reopening(phase, gate, effects);
         } else {
-            // A previous executor may have persisted a choice. Clear it for a switchover that is aborted before the
-            // point of no return.
+            // A previous executor may have persisted its choice of new primary. Clear it for a switchover that is
+            // aborted before the point of no return.
             self.record.new_primary =
                 self.record.new_primary.take().filter(|_| begun || !self.record.cause.is_switchover());
             self.enter_restoring(phase, gate, effects);
@@ -72,7 +72,7 @@ impl Machine {
         self.advance_restoring(phase, gate, effects);
     }
 
-    /// Starts the next restoring action on each idle replica whose receivers this recovery may have stopped.
+    /// Starts the next rollback action on each idle replica whose receivers this recovery may have stopped.
     pub(super) fn restore_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let needs_restore =
             self.members.iter().filter(|(_, member)| member.changes.needs_restore && member.failures < FAILURES_MAX);

@@ -1,5 +1,5 @@
-//! The mark of a recovery that cannot continue until a server responds or a user intervenes. Records store the mark as
-//! a prefix of their message, so the prefix is part of the stored format.
+//! The mark of a recovery that cannot continue until a server responds or a user intervenes. A `MysqlFailover` record
+//! stores the mark as a prefix of its message, so the prefix is part of the stored format.
 
 use super::machine::{Effect, Machine};
 
@@ -10,14 +10,14 @@ fn blocked_message(reason: &str) -> String {
     format!("{PREFIX}{reason}")
 }
 
-/// Returns the reason in a record's `message` if the recovery is blocked.
+/// Returns the reason in the `message` of a `MysqlFailover` record if the recovery is blocked.
 #[must_use]
 pub fn blocked_reason(message: &str) -> Option<&str> {
     message.strip_prefix(PREFIX)
 }
 
 impl Machine {
-    /// Marks the recovery as blocked for `reason`, and persists the record if that changes its message.
+    /// Marks the recovery as blocked for `reason`, and persists the `MysqlFailover` record if that changes its message.
     pub(super) fn mark_blocked(&mut self, reason: &str, effects: &mut Vec<Effect>) {
         let message = blocked_message(reason);
         if self.record.message != message {

@@ -23,7 +23,7 @@ const ROUTED_MS: u64 = 3500;
 const STUCK_MS: u64 = 11_000;
 const END_MS: u64 = 31_000;
 
-/// Returns the ages that the machine distinguishes in `stage`.
+/// Returns the elapsed times, in milliseconds, at which the state machine changes its behavior in `stage`.
 fn ages_of(stage: Stage) -> &'static [u64] {
     match stage {
         Stage::Fence => &[ACTED_MS, PATIENCE_MS],
@@ -77,7 +77,7 @@ impl Machine {
         }
         let probes = self.old.before_failure.iter_mut().chain(&mut self.old.writable).chain(&mut self.old.read_only);
         probes.for_each(|probe| probe.forget(now));
-        // An expired delay before the next selection is equivalent to none.
+        // An expired delay before the next candidate selection is equivalent to no delay.
         self.selection.retry = self.selection.retry.filter(|(_, until)| *until > now);
     }
 
@@ -118,7 +118,7 @@ impl Observation {
 }
 
 impl Recovery {
-    /// Drops the fields that are only shown to users.
+    /// Drops the fields of the recovery record that are only shown to users, so that the model checker ignores them.
     pub fn forget(&mut self) {
         self.evidence.clear();
         self.began_ms = None;

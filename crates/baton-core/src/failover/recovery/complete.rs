@@ -1,5 +1,5 @@
-//! The last stage of a failover, after the new primary is writable and routed: repoints the remaining replicas, lists
-//! those that cannot be repointed, and finishes the record.
+//! The last stage of a failover, after the new primary is writable and clients are routed to it: repoints the remaining
+//! replicas, lists those that cannot be repointed, and finishes the `MysqlFailover` record.
 
 use super::{
     Phase,
@@ -66,7 +66,7 @@ impl Machine {
         self.record.pending_replicas.retain(|carried| !self.members.contains_key(carried));
         self.record.pending_replicas.extend(pending);
         self.record.timings.completed = Some(self.elapsed(gate));
-        // Clear any "waiting for" message: that replica is now listed as pending.
+        // Clear any message about waiting for a replica to apply its relay log: that replica is now listed as pending.
         self.record.message = String::new();
         self.enter(Stage::Done, Phase::Succeeded, gate);
         effects.push(Effect::Save);

@@ -1,5 +1,5 @@
-//! State that a recovery leaves on the servers if its record is deleted. The executor then stops immediately, and no
-//! other executor can resume from the record.
+//! State that a recovery leaves on the servers if its `MysqlFailover` record is deleted. The executor then stops
+//! immediately, and no other executor can resume from the record.
 
 use super::{Phase, machine::Machine};
 use crate::model::id::ServerAddr;

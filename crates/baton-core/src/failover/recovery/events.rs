@@ -1,4 +1,4 @@
-//! Handlers for the results of actions, and for periodic probes of replicas.
+//! Handlers of the failover state machine for the results of actions on servers, and for periodic probes of replicas.
 
 use super::{
     Outcome, StepRecord,

@@ -131,7 +131,7 @@ impl Machine {
     /// ACKs to `server`.
     fn cannot_get_acks(&self, server: &ServerAddr, member: &Member) -> bool {
         // `may_have_writes` holds for every replica after a takeover: the previous executor may have repointed any of
-        // them after its last write to the record.
+        // them after its last write to the `MysqlFailover` record.
         let may = |addr: &ServerAddr, other: &Member| {
             self.durability.ackers.contains(addr) || other.changes.repointed || other.may_have_writes()
         };
@@ -182,7 +182,7 @@ impl Machine {
     pub(super) fn advance_fence(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if let Some(server) = self.already_writable() {
             self.record.timings.writable.get_or_insert(gate.now.since_ms(self.clock.first_sign));
-            // A switchover persists the fencing time late, so the record may lack it.
+            // A switchover persists the fencing time late, so the `MysqlFailover` record may lack it.
             self.record.timings.fenced = self.record.timings.fenced.or(self.record.timings.chosen);
             self.record.new_primary = Some(server);
             self.enter(Stage::Route, Phase::Promoting, gate);

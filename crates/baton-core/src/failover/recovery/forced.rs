@@ -26,7 +26,8 @@ pub(super) const RECEIVE_SLICE_MS: u64 = 250;
 /// In-memory state of a recovery whose old primary may be alive.
 #[derive(Debug, Clone)]
 pub(super) struct Forced {
-    /// The old primary is presumed dead, or it does not respond and the record states that it was fenced.
+    /// The old primary is presumed dead, or it does not respond and the `MysqlFailover` record states that it was
+    /// fenced.
     pub(super) dead: bool,
     /// Probe of the old primary from before this executor changed anything on it.
     pub(super) before: Option<Observation>,
@@ -38,8 +39,9 @@ pub(super) struct Forced {
     pub(super) touched: bool,
     /// The recovery was resumed, so a previous executor may have made the old primary read-only or fenced it.
     pub(super) resumed: bool,
-    /// Takeover time of an asynchronous switchover whose old primary is writable. Its writes were never blocked, or the
-    /// block was undone. A probe started after this time shows whether another server was promoted.
+    /// Time at which this executor took over a switchover without semi-sync and found the old primary writable. Its
+    /// writes were never blocked, or the block was undone. A probe started after this time shows whether another server
+    /// was promoted.
     pub(super) writable_at_takeover: Option<Mono>,
     /// Commits on the old primary hang, so statements that would wait for them are skipped.
     pub(super) hangs: bool,
@@ -57,19 +59,19 @@ pub(super) struct Forced {
 /// Progress of stopping writes on a live old primary and sending its last transactions to the replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum WriteStop {
-    /// Finished, or not needed.
+    /// Stopping the writes is finished, or not needed.
     Finished,
     /// The old primary is still writable while the candidate catches up and its promotion lock is taken.
     Preparing,
-    /// The statement that blocks writes was sent.
+    /// The statement that blocks writes was sent to the old primary.
     Requested,
     /// Waiting, since the given time, for the replicas to receive this GTID set.
     Draining(GtidSet, Mono),
 }
 
 impl Forced {
-    /// Returns the initial state, or `None` if the cause is a dead primary. `probe` is the latest probe of the old
-    /// primary, and `responds` is whether it currently responds.
+    /// Returns the initial state of a recovery whose old primary may be alive, or `None` for any other recovery.
+    /// `probe` is the latest probe of the old primary, and `responds` is whether it currently responds.
     pub(super) fn of(record: &Recovery, probe: Option<&Observation>, responds: bool) -> Option<Self> {
         record.cause.old_primary_may_be_alive().then(|| Self {
             dead: record.stored().closed && !responds,

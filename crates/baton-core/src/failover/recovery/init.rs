@@ -1,5 +1,5 @@
-//! Constructors of the initial record, which is persisted before any server is changed, and of the state machine: for a
-//! new recovery, and for one resumed from its record.
+//! Constructors of the initial `MysqlFailover` record, which is persisted before any server is changed, and of the
+//! state machine: for a new recovery, and for one resumed from its record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,8 @@ use crate::{
 };
 
 impl Recovery {
-    /// Creates a `Pending` record for the recovery of `cause.server`, with all other fields empty.
+    /// Creates a `MysqlFailover` record in phase `Pending` for the recovery of `cause.server`, with all other fields
+    /// empty.
     #[must_use]
     pub fn intent(part: FailedRole, epoch: Epoch, executor: &str, cause: Cause) -> Self {
         Self {
@@ -114,8 +115,8 @@ impl Machine {
         self.record.resting_replicas = resting.map(|(addr, _)| addr.clone()).collect();
     }
 
-    /// Resumes a recovery from its record. It fences again, whatever phase was reached, unless the new primary is
-    /// already writable.
+    /// Resumes a recovery from its `MysqlFailover` record. The state machine fences again, whatever phase was reached,
+    /// unless the new primary is already writable.
     ///
     /// `since` is the time from which no other executor can act. `wall_ms` is the current Unix time in milliseconds.
     #[must_use]
@@ -139,7 +140,7 @@ impl Machine {
         let detached = machine.detached_replicas();
         for (addr, member) in &mut machine.members {
             member.require_fresh_probe(since, snapshot.at);
-            // The previous executor may have written to any of these servers.
+            // The previous executor may have written the epoch row to any replica, or made it writable.
             member.changes.promotion = PromotionWrites::Possible;
             member.changes.needs_restore = machine.record.cause.is_switchover() && detached.contains(addr);
         }
@@ -203,7 +204,8 @@ impl Machine {
         };
         let reopen = Reopening {
             attempt: None,
-            // An aborted recovery restores the old primary's previous wait count instead of using the membership.
+            // An aborted recovery restores the old primary's previous semi-sync wait count instead of using the
+            // persisted semi-sync membership.
             membership: reopen::persisted_membership(snapshot, policy, &record.old_primary).filter(|_| reopens),
             // A non-empty reason means that a user requested the recovery.
             objection: reopens

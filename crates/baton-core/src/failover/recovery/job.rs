@@ -12,40 +12,43 @@ use super::{
 };
 use crate::model::{observation::Observation, policy::Within};
 
-/// Point at which the leader hands the record off to the Job.
+/// Point at which the leader hands a recovery off to a Job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
-    /// As soon as the record is persisted.
+    /// As soon as the `MysqlFailover` record is persisted, before any server is changed.
     AtOnce,
-    /// Once the new primary is writable and routed.
+    /// Once the new primary is writable and clients are routed to it.
     Writable,
 }
 
-/// State of the handoff.
+/// State of the handoff of the recovery to a Job.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Handoff {
     when: Option<When>,
     progress: Progress,
-    /// An action that this process started before the recovery is still running on a server.
+    /// An action that this process started before the recovery is still running on a server, so the handoff to the Job
+    /// must wait.
     barred: bool,
 }
 
-/// Progress of the handoff, in the order in which the states are first reached.
+/// Progress of the handoff to a Job, in the order in which the states are first reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum Progress {
     /// The Job has not been created.
     #[default]
     NoJob,
-    /// The Job exists, and the handoff write has not been sent.
+    /// The Job exists, and the write that hands it the `MysqlFailover` record has not been sent.
     JobCreated,
-    /// The handoff write is in flight.
+    /// The write that hands the `MysqlFailover` record to the Job is in flight.
     Writing,
-    /// The handoff write has returned. Even after an error, it may have been applied.
+    /// The write that hands the `MysqlFailover` record to the Job has returned. Even after an error, it may have been
+    /// applied.
     Sent,
 }
 
 impl Handoff {
-    /// Checks whether the handoff write was sent at least once, so that the record may already belong to the Job.
+    /// Checks whether the handoff write was sent at least once, so that the `MysqlFailover` record may already belong
+    /// to the Job.
     fn write_sent(&self) -> bool {
         self.progress >= Progress::Writing
     }
@@ -58,8 +61,8 @@ impl Machine {
         self.handoff.when = Some(when);
     }
 
-    /// Checks whether the record has everything that a Job, which has no probe history, needs to choose the new
-    /// primary.
+    /// Checks whether the `MysqlFailover` record has everything that a Job, which has no probe history, needs to choose
+    /// the new primary.
     ///
     /// The record does not hold the old primary's own source, query results, data loss on replicas, which channels and
     /// filters belong to the cluster, or the fact that commits hang.
@@ -87,7 +90,8 @@ impl Machine {
         self.record.old_primary_set.is_some() && old.channels.is_empty() && (anywhere || !placed)
     }
 
-    /// Checks whether the record was handed off. It is unfinished, but this machine does nothing more.
+    /// Checks whether the recovery was handed off to a Job. The recovery is unfinished, but this state machine does
+    /// nothing more.
     #[must_use]
     pub fn left(&self) -> bool {
         self.stage == Stage::Done && self.record.executor.is_empty()
@@ -155,8 +159,8 @@ impl Machine {
         self.stage == Stage::Handoff && self.record.phase.promoted() && !self.handoff.write_sent()
     }
 
-    /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
-    /// state.
+    /// Checks whether the write that hands the recovery off to a Job was sent and its outcome is unknown. The leader
+    /// must do nothing else in that state.
     #[must_use]
     pub fn may_be_handed_off(&self) -> bool {
         self.stage == Stage::Handoff && self.handoff.write_sent()

@@ -1,9 +1,9 @@
-//! The kinds of recovery, and how a record stores its kind.
+//! The kinds of recovery, and how a `MysqlFailover` record stores its kind.
 
 use super::{FORCED, SWITCHOVER};
 use crate::diagnose::analysis::Code;
 
-/// The kind of a recovery. A record stores it in `cause.analysis`.
+/// The kind of a recovery. A `MysqlFailover` record stores it in `cause.analysis`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoveryKind {
     /// Baton replaces a server that it found dead.

@@ -41,45 +41,45 @@ use crate::model::{
     time::Mono,
 };
 
-/// Timeout of an ordinary action, in milliseconds.
+/// Timeout of an ordinary action on a server, in milliseconds.
 pub(super) const ACTION_MS: u64 = 1000;
-/// Delay before a retry, in milliseconds.
+/// Delay before a failed action, routing change or record write is retried, in milliseconds.
 pub(super) const RETRY_MS: u64 = 300;
 /// Safety margin before the end of leadership, in milliseconds. An irrevocable action must start at least this long
 /// before its deadline, and the deadline is this long before leadership ends.
 pub(super) const MARGIN_MS: u64 = 150;
 
-/// An operation for the engine to perform. At most one action per server is in flight.
+/// I/O that the failover state machine asks the engine to perform. At most one action per server is in flight.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Create the record, and acquire its epoch by compare-and-swap.
+    /// Create the `MysqlFailover` record, and acquire its epoch by compare-and-swap.
     Begin,
-    /// Persist the record.
+    /// Persist the `MysqlFailover` record.
     Save,
     /// Route writes to this server, or to none.
     Route(Option<ServerAddr>),
     /// Run an action on a server, with a timeout in milliseconds.
     Act(ServerAddr, Action, u64),
-    /// Create the Job that the record names.
+    /// Create the Job that the `MysqlFailover` record names.
     StartJob,
-    /// Hand the record off to the Job by persisting it without an executor.
+    /// Hand the recovery off to the Job by persisting the `MysqlFailover` record without an executor.
     Leave,
-    /// The machine has finished.
+    /// The state machine has finished.
     Finish,
 }
 
-/// An input of the state machine: the result of an effect, a probe, or the passing of time.
+/// An input of the failover state machine: the result of an [`Effect`], a probe, or the passing of time.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// The first event after the machine is created.
+    /// The first event after the state machine is created.
     Start,
-    /// Result of creating the record and acquiring its epoch.
+    /// Result of creating the `MysqlFailover` record and acquiring its epoch.
     Begun(Result<(), String>),
-    /// The record was created, but a user-defined hook vetoed the recovery for this reason.
+    /// The `MysqlFailover` record was created, but a user-defined hook vetoed the recovery for this reason.
     Vetoed(String),
-    /// Result of persisting the record, with the values that the write contained.
+    /// Result of persisting the `MysqlFailover` record, with the values that the write contained.
     Saved(Stored, Result<(), String>),
-    /// Result of creating the Job.
+    /// Result of creating the Job that is to execute the recovery.
     JobStarted(Result<(), String>),
     /// Result of the handoff to the Job. After an error, the write may or may not have been applied.
     Left(Result<(), String>),
@@ -120,9 +120,9 @@ pub(super) enum Stage {
     Promote,
     Route,
     Complete,
-    /// The record is being handed off to a Job.
+    /// The recovery is being handed off to a Job.
     Handoff,
-    /// Stopped receivers are being restarted, without a promotion. The record then ends in this phase.
+    /// Stopped receivers are being restarted, without a promotion. The recovery then ends in the given phase.
     Restore(Phase),
     /// The old primary is being made writable again. `Restore` follows.
     Reopen,
@@ -155,38 +155,38 @@ pub struct Machine {
     pub(super) handoff: Handoff,
 }
 
-/// Times from which the machine measures its deadlines.
+/// Times from which the state machine measures its deadlines.
 #[derive(Debug, Clone)]
 pub(super) struct Clock {
-    /// First sign of the failure. The times in the record are relative to it.
+    /// Time of the first sign of the failure. The times in the `MysqlFailover` record are relative to it.
     pub(super) first_sign: Mono,
-    /// Start of the current stage, or of the current wait within it.
+    /// Start of the state machine's current stage, or of the current wait within it.
     pub(super) stage_since: Mono,
-    /// Last time in this stage at which a replica's executed set changed.
+    /// Last time in the current stage at which a replica's executed GTID set changed.
     pub(super) progress_at: Mono,
     /// Earliest time at which a failed action is retried.
     pub(super) retry_at: Mono,
 }
 
 impl Machine {
-    /// Returns the current record.
+    /// Returns the current state of the `MysqlFailover` record.
     #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record
     }
 
-    /// Returns the record for the caller to add details, such as its name and evidence.
+    /// Returns the `MysqlFailover` record for the caller to add details, such as its name and evidence.
     pub fn record_mut(&mut self) -> &mut Recovery {
         &mut self.record
     }
 
-    /// Checks whether the machine has nothing more to do.
+    /// Checks whether the state machine has nothing more to do.
     #[must_use]
     pub fn finished(&self) -> bool {
         self.stage == Stage::Done && self.persisted.retry_at.is_none()
     }
 
-    /// Processes one event and returns the effects to perform.
+    /// Processes one event and returns the effects (I/O) that the caller must perform.
     pub fn step(&mut self, gate: Gate, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
         match event {
@@ -227,7 +227,7 @@ impl Machine {
         }
     }
 
-    /// Enters the first stage after the record has been persisted.
+    /// Starts fencing, or making the primary writable again, after the `MysqlFailover` record has been persisted.
     pub(super) fn enter_first_stage(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         match self.record.cause.reopens() {
             true => self.enter_reopening(Phase::Succeeded, gate, effects),
@@ -235,7 +235,7 @@ impl Machine {
         }
     }
 
-    /// Emits every effect that is possible in the current state.
+    /// Emits every `Effect` that is possible in the state machine's current state.
     fn advance(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.persisted.retry_at.is_some_and(|at| gate.now >= at) && !self.may_be_handed_off() {
             self.persisted.retry_at = None;

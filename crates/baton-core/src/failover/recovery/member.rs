@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// Number of consecutive failed actions after which a server is skipped.
+/// Number of consecutive failed actions on a server after which the recovery skips it.
 pub(super) const FAILURES_MAX: u32 = 3;
 /// Maximum wait for a probe that confirms that a replica replicates from the new primary, in milliseconds.
 const CONFIRM_MS: u64 = 1500;
@@ -21,13 +21,13 @@ const CONFIRM_MS: u64 = 1500;
 /// State of one replica of the old primary during the recovery.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
-    /// Latest probe, from the snapshot or from an action.
+    /// Latest probe of the replica, from the snapshot or from an action.
     pub(super) probe: Option<Observation>,
     pub(super) link: Link,
     pub(super) changes: Changes,
-    /// Error of the last action, if it failed.
+    /// Error of the last action on the replica, if it failed.
     pub(super) error: Option<LastError>,
-    /// Number of consecutive failed actions.
+    /// Number of consecutive failed actions on the replica.
     pub(super) failures: u32,
     /// Semi-sync replicas of this replica.
     pub(super) downstream: BTreeSet<ServerAddr>,
@@ -45,13 +45,13 @@ pub(super) struct Member {
 /// is both `stopped` and `follows`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Link {
-    /// This recovery stopped the replica's receivers, and the member's probe was read after that.
+    /// This recovery stopped the replica's receivers, and `Member::probe` was read after that.
     pub(super) stopped: bool,
     /// The replica replicates from the new primary.
     pub(super) follows: bool,
     pub(super) exemption: Exemption,
-    /// Set while `follows` rests on a probe from before the takeover. Holds the takeover time and the deadline for a
-    /// newer probe.
+    /// Set while only a probe from before this executor's takeover shows that the replica replicates from the new
+    /// primary. Holds the takeover time and the deadline for a newer probe.
     unconfirmed: Option<(Mono, Mono)>,
 }
 
@@ -64,19 +64,19 @@ pub(super) enum Exemption {
     /// The replica may already replicate from the chosen server, so it is probed before its receiver is stopped.
     Unverified,
     /// The replica was repointed to the candidate before the current choice, so it sends no ACKs to the old primary.
-    /// The member's probe was read after that.
+    /// `Member::probe` was read after that.
     Granted,
 }
 
 impl Exemption {
-    /// Gives up on verifying the exemption. A granted one remains.
+    /// Gives up on verifying that the receiver may keep running, so that it is stopped. A granted exemption remains.
     pub(super) fn abandon_check(&mut self) {
         if *self == Self::Unverified {
             *self = Self::None;
         }
     }
 
-    /// Revokes a granted exemption. An unverified one is still to be checked.
+    /// Revokes a granted exemption from stopping the receiver. An unverified one is still to be checked.
     pub(super) fn revoke(&mut self) {
         if *self == Self::Granted {
             *self = Self::None;
@@ -133,7 +133,7 @@ impl Member {
         Self { link, downstream, probe, forgot, ..Self::default() }
     }
 
-    /// Marks `follows` as unconfirmed if it rests on a probe from before the takeover at `since`.
+    /// Marks `Link::follows` as unconfirmed if it rests on a probe from before this executor took over at `since`.
     ///
     /// The previous executor may have stopped the receiver after that probe. The machine waits for a new probe instead
     /// of stopping the receiver itself, because that would block commits on the new primary.
@@ -153,8 +153,8 @@ impl Member {
         self.link = Link::default();
     }
 
-    /// Checks whether `follows` still awaits confirmation by a probe. After the deadline, the replica is assumed not to
-    /// replicate from the new primary.
+    /// Checks whether a probe has yet to confirm that the replica replicates from the new primary. After the deadline,
+    /// the replica is assumed not to.
     pub(super) fn awaits_fresh_probe(&mut self, now: Mono) -> bool {
         let Some((_, until)) = self.link.unconfirmed.filter(|_| self.link.follows) else { return false };
         if now >= until {
@@ -163,7 +163,8 @@ impl Member {
         now < until
     }
 
-    /// Confirms or corrects an unconfirmed `follows` with a probe that started after the takeover.
+    /// Confirms or corrects the assumption that the replica replicates from the new primary, with a probe that started
+    /// after this executor took over.
     pub(super) fn apply_fresh_probe(&mut self, probe: &Observation, new_primary: Option<&ServerAddr>) {
         if self.link.unconfirmed.is_some_and(|(since, _)| self.link.follows && probe.began() >= since) {
             let running =
@@ -218,7 +219,7 @@ impl Member {
         });
     }
 
-    /// Updates the state after `action` succeeded and returned `probe`.
+    /// Updates the replica's state after `action` succeeded and returned `probe`.
     pub(super) fn on_action_succeeded(
         &mut self,
         action: &Action,

@@ -19,18 +19,18 @@ pub(super) const PROBE_AGE_MAX_MS: u64 = 1000;
 /// Probes and fencing state of the old primary.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OldPrimaryState {
-    /// Last probe before it failed. Later probes may show commits that were never confirmed, because both crash
-    /// recovery (M6) and fencing commit the transactions that were waiting for an ACK.
+    /// Last probe before the old primary failed. Later probes may show commits that were never confirmed, because both
+    /// crash recovery (M6) and fencing commit the transactions that were waiting for an ACK.
     pub(super) before_failure: Option<Observation>,
-    /// Latest probe, if it shows the server as writable.
+    /// Latest probe of the old primary, if it shows the server as writable.
     pub(super) writable: Option<Observation>,
-    /// Latest probe since the recovery began, if it shows the server as not writable.
+    /// Latest probe of the old primary since the recovery began, if it shows the server as not writable.
     pub(super) read_only: Option<Observation>,
-    /// The server refused connections, or another server has its address, so no action is sent there.
+    /// The old primary refused connections, or another server has its address, so no action is sent there.
     pub(super) down: bool,
-    /// This executor fenced the server directly, and has seen nothing since that undoes the fence.
+    /// This executor fenced the old primary directly, and has seen nothing since that undoes the fence.
     pub(super) fenced: bool,
-    /// The server was writable when this recovery fenced it.
+    /// The old primary was writable when this recovery fenced it.
     pub(super) was_writable: bool,
 }
 
@@ -46,8 +46,9 @@ impl Machine {
             return;
         }
         self.old.down = false;
-        // A replica that lost data counts again once the old primary's set is covered. That no longer holds if a chosen
-        // server was writable, because the old primary lacks the commits made there.
+        // A replica that lost data counts toward the fencing quorum again once the stopped replicas have the old
+        // primary's GTID set. That no longer holds if a chosen server was writable, because the old primary lacks the
+        // commits made there.
         if !self.members.values().any(|member| member.changes.maybe_writable) {
             self.members
                 .values_mut()

@@ -1,4 +1,4 @@
-//! Writes of the record, and the facts in a persisted record that other executors act on.
+//! Writes of the `MysqlFailover` record, and the facts in a persisted record that other executors act on.
 
 use super::{
     Phase, Recovery,
@@ -9,21 +9,21 @@ use crate::{
     rules::{Rule, holds},
 };
 
-/// Time for which the final write of the record is retried, in milliseconds.
+/// Time for which the final write of the `MysqlFailover` record is retried, in milliseconds.
 const FINAL_SAVE_MS: u64 = 10_000;
 
-/// Facts that an executor relies on when it resumes a recovery from its record.
+/// Facts that an executor relies on when it resumes a recovery from its `MysqlFailover` record.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Stored {
-    /// New primary named in the record.
+    /// New primary named in the `MysqlFailover` record.
     pub choice: Option<ServerAddr>,
-    /// Whether the record states that the old primary is fenced or dead. An executor that cannot reach it then assumes
-    /// that it accepts no writes.
+    /// Whether the `MysqlFailover` record states that the old primary is fenced or dead. An executor that cannot reach
+    /// that server then assumes that it accepts no writes.
     pub closed: bool,
 }
 
 impl Recovery {
-    /// Returns the facts that other executors will rely on once this record is persisted.
+    /// Returns the facts that other executors will rely on once this `MysqlFailover` record is persisted.
     #[must_use]
     pub fn stored(&self) -> Stored {
         let closed = self.old_primary_dead || self.timings.fenced.is_some();
@@ -31,14 +31,14 @@ impl Recovery {
     }
 }
 
-/// The executor's knowledge of the persisted record, which lags behind the record in memory.
+/// The executor's knowledge of the persisted `MysqlFailover` record, which lags behind the record in memory.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Persisted {
-    /// New primary named in the persisted record.
+    /// New primary named in the persisted `MysqlFailover` record.
     pub(super) choice: Option<ServerAddr>,
-    /// The persisted record may state that the old primary is fenced or dead.
+    /// The persisted `MysqlFailover` record may state that the old primary is fenced or dead.
     pub(super) old_fenced_or_dead: bool,
-    /// Time at which to persist the record again, for example after a failed write.
+    /// Time at which to persist the `MysqlFailover` record again, for example after a failed write.
     pub(super) retry_at: Option<Mono>,
 }
 
@@ -79,8 +79,8 @@ impl Machine {
     }
 
     pub(super) fn on_saved(&mut self, gate: Gate, stored: Stored, done: bool) {
-        // Retry the final write too: a record that stays unfinished would be resumed by the next executor that reads
-        // it.
+        // Retry the final write too: a `MysqlFailover` record that stays unfinished would be resumed by the next
+        // executor that reads it.
         let closing = self.stage == Stage::Done && gate.now.since_ms(self.clock.stage_since) < FINAL_SAVE_MS;
         // A failed write may or may not have been applied, so either version of the record may be the persisted one.
         self.persisted.old_fenced_or_dead = stored.closed || self.persisted.old_fenced_or_dead && !done;

@@ -116,8 +116,8 @@ impl Machine {
                 Some((Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS.min(lease_ms)))
             }
             PromotionStep::SemiSync => Some((self.source_side_on(), ACTION_MS.min(lease_ms))),
-            // The epoch row is the server's first transaction of its own, so the record must name the server first.
-            // Otherwise the next leader would treat that row, and all client writes after it, as errant.
+            // The epoch row is the server's first transaction of its own, so the `MysqlFailover` record must name the
+            // server first. Otherwise the next leader would treat that row, and all client writes after it, as errant.
             PromotionStep::Epoch if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => {
                 None
             }
@@ -188,8 +188,8 @@ impl Machine {
         Some((Action::WaitApplied { set, wait_ms: DRAIN_SLICE_MS }, DRAIN_SLICE_MS.saturating_add(ACTION_MS)))
     }
 
-    /// Sets the record's message to report a stuck applier. It is persisted immediately only for the chosen server;
-    /// other replicas do not delay the promotion.
+    /// Reports a stuck applier in the message of the `MysqlFailover` record. The message is persisted immediately only
+    /// for the chosen server; other replicas do not delay the promotion.
     fn report_stuck_applier(&mut self, server: &ServerAddr, gate: Gate) {
         let chosen = self.record.new_primary.as_ref() == Some(server);
         let lock = self.members.get(server).and_then(|member| member.probe.as_ref()?.setup.lock);
@@ -207,8 +207,8 @@ impl Machine {
     /// fencing.
     pub(super) fn on_promotion_result(&mut self, gate: Gate, action: &Action, error: Option<&ActionError>) {
         match (action, error) {
-            // A late result of an action that started before the choice was repeated. Ignore it, because the steps
-            // before it must run again.
+            // A late result of an action that started before candidate selection was repeated. Ignore it, because the
+            // promotion steps before it must run again.
             (_, None) if !self.is_current_step(action) => {}
             (_, None) => self.on_promotion_step_done(gate, action),
             // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
@@ -269,7 +269,7 @@ impl Machine {
             return;
         };
         if self.record.message.is_empty() {
-            // Persist only the first error. Later ones differ only in their timing.
+            // Persist only the first promotion error. Later ones differ only in their timing.
             self.persisted.retry_at.get_or_insert(gate.now);
         }
         self.record.message = format!("failed to promote {new_primary}: {error}");

@@ -20,7 +20,7 @@ impl Recovery {
         self.old_primary_uuid.as_ref().is_none_or(|uuid| *uuid == probe.identity.uuid)
     }
 
-    /// Returns the record with the current addresses of its servers.
+    /// Returns the `MysqlFailover` record with the current addresses of its servers.
     pub fn readdressed(mut self, snapshot: &Snapshot, policy: &Policy) -> Self {
         for _ in 0..self.address_changes_max() {
             let Some((was, now)) = self.find_address_change(snapshot, policy) else { break };
@@ -29,7 +29,7 @@ impl Recovery {
         self
     }
 
-    /// Returns the addresses and UUIDs stored in the record.
+    /// Returns the server addresses and their `server_uuid` values that the `MysqlFailover` record stores.
     pub fn uuids(&self) -> impl Iterator<Item = (&ServerAddr, &String)> {
         self.server_uuids.iter().chain([&self.old_primary].into_iter().zip(&self.old_primary_uuid))
     }
@@ -65,16 +65,17 @@ impl Recovery {
 }
 
 impl Machine {
-    /// Adds a server's UUID to the record, in case the server first responded after the record was created.
+    /// Adds a server's UUID to the `MysqlFailover` record, in case the server first responded after the record was
+    /// created.
     pub(super) fn note_uuid(&mut self, server: &ServerAddr) {
         if let Some(probe) = self.members.get(server).and_then(|member| member.probe.as_ref()) {
             self.record.server_uuids.entry(server.clone()).or_insert_with(|| probe.identity.uuid.clone());
         }
     }
 
-    /// Updates the machine to the current addresses of its servers, and to the policy for those addresses.
+    /// Updates the state machine to the current addresses of its servers, and to the policy for those addresses.
     pub fn readdress(&mut self, snapshot: &Snapshot, policy: &Policy) {
-        // In these stages the record is finished or may belong to the next executor.
+        // In these stages the `MysqlFailover` record is finished or may belong to a Job.
         if matches!(self.stage, Stage::Handoff | Stage::Done) {
             return;
         }
@@ -127,8 +128,8 @@ impl Machine {
             membership.source = swapped(&membership.source, was, now);
             membership.ackers = membership.ackers.iter().map(|addr| swapped(addr, was, now)).collect();
         }
-        // The restart released any promotion lock. The choice must be persisted again with the new address, because the
-        // next executor knows it only from the record.
+        // The restart released any promotion lock. The new primary must be persisted again with its new address,
+        // because the next executor knows it only from the `MysqlFailover` record.
         (self.promotion.early_lock, self.persisted.choice) = (None, None);
         if self.stage != Stage::Begin {
             self.persisted.retry_at.get_or_insert(self.clock.stage_since);

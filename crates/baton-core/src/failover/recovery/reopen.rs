@@ -33,7 +33,7 @@ const SILENCE_MS: u64 = 3000;
 /// Inputs and progress of making the old primary writable again.
 #[derive(Debug, Clone)]
 pub(super) struct Reopening {
-    /// Set once the `Reopen` stage has been entered.
+    /// Progress of making the old primary writable again. `None` until the `Reopen` stage has been entered.
     pub(super) attempt: Option<ReopenAttempt>,
     /// Persisted semi-sync membership of the primary, if Baton manages semi-sync.
     pub(super) membership: Option<Membership>,
@@ -44,7 +44,7 @@ pub(super) struct Reopening {
 /// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
 #[derive(Debug, Clone)]
 pub(super) struct ReopenAttempt {
-    /// Phase in which the recovery ends afterward.
+    /// Phase in which the recovery ends once the old primary is writable again.
     pub(super) phase: Phase,
     pub(super) step: ReopenStep,
     /// Probe returned by the last action on the old primary.
@@ -52,7 +52,7 @@ pub(super) struct ReopenAttempt {
     pub(super) error: Option<String>,
     /// Time since which the old primary has not responded.
     pub(super) silent_since: Option<Mono>,
-    /// The old primary has failed in the meantime.
+    /// The old primary failed while it was being made writable again.
     pub(super) gone: bool,
     /// The epoch write was sent, and may be waiting for a semi-sync ACK.
     pub(super) epoch_sent: bool,
@@ -240,8 +240,8 @@ impl Machine {
             self.finish_reopening(reopen.phase, gate, effects);
             return;
         }
-        // Wait until the persisted record no longer states that the old primary is fenced or dead. A next executor that
-        // cannot reach it would rely on that and promote a second writable server.
+        // Wait until the persisted `MysqlFailover` record no longer states that the old primary is fenced or dead. A
+        // next executor that cannot reach it would rely on that and promote a second writable server.
         let recorded_as_fenced = self.persisted.old_fenced_or_dead && holds(Rule::TakenBackFirst);
         if reopen.step == ReopenStep::Claim && recorded_as_fenced && !self.record.cause.reopens() {
             return;

@@ -144,7 +144,7 @@ mod tests {
             let snapshot = cluster.look();
             let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
             let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(2), "a", snapshot.at);
-            // Call it twice, as happens after a takeover.
+            // Call `carry_pending` twice, as happens when another executor takes over.
             (0..2).for_each(|_| machine.carry_pending(&last, &snapshot));
             assert_eq!(machine.record().pending_replicas, pending);
             let next = Machine::resume(machine.record().clone(), &snapshot, &policy(), "b", (snapshot.at, 0));

@@ -10,10 +10,10 @@ const ROUTE_MS: u64 = 3000;
 /// primary because the operator lacks the permission to change routing.
 const WITHDRAW_MS: u64 = 3000;
 
-/// State of routing. At most one request is in flight.
+/// State of client routing during a recovery. At most one routing change is in flight.
 #[derive(Debug, Clone)]
 pub(super) struct Routing {
-    /// A routing request awaits its result.
+    /// A routing change awaits its result.
     pub(super) in_flight: bool,
     /// Earliest time of the next routing attempt.
     pub(super) retry_at: Mono,
@@ -55,8 +55,8 @@ impl Machine {
 
     /// Routes writes to the new primary, and retries until that succeeds.
     pub(super) fn advance_routing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        // After a takeover the machine reenters the routing stage, and routes again even if the record has a routing
-        // time.
+        // After a takeover the state machine reenters the routing stage, and routes clients again even if
+        // `timings.routed` is already set.
         let due = self.stage == Stage::Route || self.record.timings.routed.is_none();
         if due && !self.routing.in_flight && gate.now >= self.routing.retry_at {
             self.routing.in_flight = true;
@@ -76,7 +76,7 @@ impl Machine {
             (None, Ok(())) => self.routing.withdrawn = true,
             (None, Err(_)) => self.routing.retry_at = gate.now.plus_ms(RETRY_MS),
             (Some(_), Ok(())) if matches!(self.stage, Stage::Route | Stage::Complete) => {
-                // An executor that takes over routes again. Keep the time of the first success.
+                // An executor that takes over routes clients again. Keep the time of the first success.
                 let routed = self.elapsed(gate);
                 self.record.timings.routed.get_or_insert(routed);
                 if self.stage == Stage::Route {
@@ -114,13 +114,13 @@ impl Machine {
         }
     }
 
-    /// Checks whether a routing result for `to` belongs to the rollback.
+    /// Checks whether the result of routing clients to `to` belongs to the rollback of an aborted recovery.
     pub(super) fn is_route_back(&self, to: &ServerAddr) -> bool {
         matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
     }
 
-    /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
-    /// reason for the abort.
+    /// Handles the result of routing clients back to the old primary. A failure is retried and not put in the message
+    /// of the `MysqlFailover` record, which keeps the reason for the abort.
     pub(super) fn on_routed_back(&mut self, gate: Gate, done: bool) {
         (self.routing.in_flight, self.routing.restored) = (false, done);
         if !done {

@@ -56,13 +56,14 @@ impl Machine {
         let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
         let probes = self.chosen_servers().filter_map(|addr| self.members.get(addr)?.probe.as_ref());
         // After a takeover, this executor may never have probed a chosen server that has since failed. Its UUID is in
-        // the record.
+        // the `MysqlFailover` record.
         let known = self.chosen_servers().filter_map(|addr| self.record.server_uuids.get(addr));
         let chosen_before = probes.map(|probe| &probe.identity.uuid).chain(known).cloned().collect();
         let (old, lossless) = self.old_probe_for_ballot();
         let known_uuid = self.record.old_primary_uuid.as_deref();
         let mut trial = None;
-        // Each candidate is tried on a clone of the machine. Without semi-sync no commit can hang, so skip the clone.
+        // Each candidate is tried on a copy of the state machine. Without semi-sync no commit can hang, so skip the
+        // copy.
         let waits = self.record.wait_count > 0;
         let hangs = |chosen: &Chosen| {
             if !waits {
@@ -136,7 +137,7 @@ impl Machine {
         }
         let ignorable = |(addr, probe): &(ServerAddr, Observation)| {
             let acknowledges = self.durability.ackers.contains(addr) || probe.semi_sync.acknowledges();
-            // A writable server must stay in the ballot, so that no second one is made writable beside it.
+            // A writable server must stay among the candidates, so that no second server is made writable beside it.
             !acknowledges && !probe.settings.writable() && probe.channels.iter().any(|channel| channel.filtered)
         };
         let (ignored, replicas): (BTreeMap<_, _>, _) = ballot.replicas.clone().into_iter().partition(ignorable);
@@ -161,7 +162,7 @@ impl Machine {
             }
         };
         let timed_out = || gate.now.since_ms(self.clock.stage_since) >= CANDIDATE_WAIT_MS;
-        // Rejections are not persisted, so after a takeover an unresponsive candidate also counts as failed.
+        // Failed promotions are not persisted, so after a takeover an unresponsive candidate also counts as failed.
         let silent = |member: &Member| !member.link.stopped && member.error.is_some();
         let failed = self.selection.rejected.contains_key(wanted) || self.members.get(wanted).is_some_and(silent);
         let replaced = failed && forward() && (timed_out() || self.has_equivalent_replica());
@@ -255,7 +256,7 @@ impl Machine {
         self.record.wait_count > 0 && !self.has_enough_acks() && !self.accepts_loss()
     }
 
-    /// Handles a selection in which commits would hang on every candidate.
+    /// Handles a candidate selection in which commits would hang on every candidate, for lack of semi-sync ACKs.
     fn handle_ack_shortage(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.any_still_stopping(gate) {
             self.retry_stop_receivers(gate, effects);

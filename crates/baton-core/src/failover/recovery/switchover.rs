@@ -58,11 +58,12 @@ impl Machine {
         let Some(forced) = &self.forced else { return };
         let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
         let candidate = self.record.candidate.clone().filter(|addr| self.members.contains_key(addr));
-        // Skip this after a takeover: writes may already be blocked, so clients must not wait for it. On any failure
-        // the old primary is made writable again.
+        // Skip the candidate's catch-up and early promotion lock after a takeover: writes may already be blocked, so
+        // clients must not wait for them. On any failure the old primary is made writable again.
         if let Some(candidate) = candidate.filter(|_| !forced.resumed && self.promotion.early_lock.is_none()) {
             let probe = self.members.get(&candidate).and_then(|member| member.probe.as_ref());
-            // Wait only for the set seen at the start. The candidate gets later transactions after writes are blocked.
+            // Wait only for the old primary's GTID set at the start of the switchover. The candidate gets later
+            // transactions after writes are blocked.
             let set = forced.before.as_ref().map(|old| old.executed.clone()).unwrap_or_default();
             if !probe.is_some_and(|probe| probe.executed.contains(&set)) {
                 let wait = Action::WaitApplied { set, wait_ms: RECEIVE_SLICE_MS };
@@ -124,7 +125,8 @@ impl Machine {
             Ok(probe) => {
                 self.old.writable = Some(*probe).filter(|probe| probe.settings.writable());
                 let serves = self.old.writable.is_some();
-                // The previous executor may have made it read-only, in which case an abort must make it writable again.
+                // The previous executor may have made the old primary read-only, in which case an abort must make it
+                // writable again.
                 forced.touched |= forced.resumed && !serves;
                 serves.then(|| "the operator's leader changed before the new primary became writable".to_owned())
             }
@@ -250,7 +252,7 @@ impl Machine {
         let Some(forced) = &mut self.forced else { return };
         match result {
             Ok(set) => forced.write_stop = WriteStop::Draining(set, gate.now),
-            // The statement had no effect, so there is nothing to undo unless a previous executor blocked writes.
+            // Blocking writes had no effect, so there is nothing to undo unless a previous executor blocked them.
             Err(ActionError::Refused { .. } | ActionError::Precondition { .. } | ActionError::Locked { .. }) => {
                 forced.touched = forced.resumed && self.old.writable.is_none();
             }

@@ -7,19 +7,19 @@ use super::Recovery;
 /// Milestone times, in milliseconds since the first sign of the failure.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Timings {
-    /// The failure was certain enough to act.
+    /// Time at which the failure was certain enough to act.
     pub detected: Option<u64>,
-    /// The record was persisted.
+    /// Time at which the `MysqlFailover` record was persisted.
     pub recorded: Option<u64>,
-    /// The old primary could confirm no more commits.
+    /// Time from which the old primary could confirm no more commits.
     pub fenced: Option<u64>,
-    /// The new primary was chosen.
+    /// Time at which the new primary was chosen.
     pub chosen: Option<u64>,
-    /// Clients could write again.
+    /// Time from which clients could write again.
     pub writable: Option<u64>,
-    /// Clients were routed to the new primary.
+    /// Time at which clients were routed to the new primary.
     pub routed: Option<u64>,
-    /// The recovery completed.
+    /// Time at which the recovery completed.
     pub completed: Option<u64>,
 }
 

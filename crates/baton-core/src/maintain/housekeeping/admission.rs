@@ -15,7 +15,7 @@ use crate::model::{
 
 /// `ER_CON_COUNT_ERROR`: the source has no free connection.
 const TOO_MANY_CONNECTIONS: u32 = 1040;
-/// Minimum time for which commits must have waited, in milliseconds.
+/// Minimum time for which commits must have waited for semi-sync ACKs before Baton intervenes, in milliseconds.
 const WAITED_MS: u64 = 1000;
 /// Increase of `max_connections` per action. Clients compete with the replicas for the new connections.
 const EXTRA_CONNECTIONS: u32 = 10;

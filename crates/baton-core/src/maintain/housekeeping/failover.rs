@@ -57,10 +57,11 @@ pub(super) fn after_failover(
         return match () {
             () if handling == OldPrimary::Leave => None,
             () if handling == OldPrimary::Fence => None,
-            // The server has already rejoined, and a user may have moved it below another replica since.
+            // The old primary has already rejoined, and a user may have repointed it to another replica since.
             () if has_rejoined(snapshot, record, seen) => None,
             () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
-            // An incompatible server would only collect errors. It rejoins once that is fixed.
+            // A server that is incompatible with the primary would only get replication errors. It rejoins once that is
+            // fixed.
             () if seen.channels.is_empty() && candidate::incompatibility(seen, primary).is_some() => None,
             // An empty server is not just behind: it has lost its data, or a clone to it was interrupted.
             () if seen.executed.is_empty() && !primary.executed.is_empty() && !was_empty(policy, record, seen) => None,
@@ -155,7 +156,7 @@ pub(super) fn repoint_to_read_only_primary(
     last: &Recovery,
     (addr, primary): (&ServerAddr, &Observation),
 ) -> Vec<PlannedAction> {
-    // A recreated pod has a different address than the one in the record.
+    // A recreated pod has a different address than the one in the `MysqlFailover` record.
     let record = last.clone().readdressed(snapshot, policy);
     let same = record.uuids().any(|(known, uuid)| known == addr && *uuid == primary.identity.uuid);
     let whole = record.promoted_set.as_ref().is_some_and(|set| primary.executed.contains(set));
@@ -272,9 +273,9 @@ fn was_abandoned(record: &Recovery, addr: &ServerAddr) -> bool {
     record.left().any(|left| left == addr)
 }
 
-/// Returns whether a server is a former primary or an abandoned candidate. This covers the old primary of the record, a
-/// candidate that the recovery abandoned, and a server without a source in the cluster whose own transactions the
-/// primary has.
+/// Returns whether a server is a former primary or an abandoned candidate. This covers the old primary of the latest
+/// failover, a candidate that this failover abandoned, and a server without a source in the cluster whose own
+/// transactions the primary has.
 fn was_primary(
     snapshot: &Snapshot,
     record: &Recovery,

@@ -71,7 +71,7 @@ mod tests {
         },
     };
 
-    /// Longer than the replica's reconnect interval.
+    /// A time longer than the replica's reconnect interval, in milliseconds.
     const AGAIN_MS: u64 = 5000;
 
     /// Builds a cluster in which the pod `p` was recreated and the pod `r1` still connects to its old address. Then

@@ -10,8 +10,8 @@ use crate::{
     },
 };
 
-/// Whether the server that the recovery `record` replaced is a read-only, unfenced replica below the new primary,
-/// directly or not.
+/// Returns whether the server that the recovery `record` replaced is now a read-only, unfenced replica of the new
+/// primary, directly or indirectly.
 pub(crate) fn has_rejoined(snapshot: &Snapshot, record: &Recovery, seen: &Observation) -> bool {
     let ([channel], Some(primary)) = (&seen.channels[..], &snapshot.primary) else { return false };
     let below = snapshot.source_of(channel).is_some_and(|source| snapshot.leads_to(source, primary));
@@ -36,7 +36,7 @@ mod tests {
         },
     };
 
-    /// The actions that are due on the former primary `old`, which replicates from `r1`, after `change`.
+    /// Returns the actions that are due on the former primary `old`, which replicates from `r1`, after `change`.
     fn actions(change: fn(&mut Observation)) -> Vec<&'static str> {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.add("old");

@@ -14,8 +14,8 @@ use crate::{
     },
 };
 
-/// Returns the membership to persist before the primary is made writable. Returns `None` if the membership already
-/// names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
+/// Returns the semi-sync membership to persist before the primary is made writable. Returns `None` if the membership
+/// already names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
 #[must_use]
 pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Option<Membership> {
     let (spec, primary) = (policy.semi_sync?, snapshot.primary.as_ref()?);

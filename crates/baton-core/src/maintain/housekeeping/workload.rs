@@ -18,10 +18,12 @@ use crate::{
     },
 };
 
-/// Longest time that an old primary waits for its feed to move before it rejoins, in milliseconds.
+/// Maximum time that an old primary waits before it rejoins, for its outside feed (replication from outside the
+/// cluster) to move to the new primary, in milliseconds.
 const HOLD_MS: u64 = 3000;
 
-/// The actions that are due on a writable primary and on its predecessor. `promoted` is the recovery that promoted it.
+/// Returns the actions that move outside feeds and scheduled events from the old primary to the writable `primary`.
+/// `promoted` is the recovery that promoted it.
 pub(super) fn due(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -34,7 +36,7 @@ pub(super) fn due(
     let old = old.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
     let duty = |action, reason| PlannedAction { server: primary.0.clone(), action, reason };
 
-    // A feed may need the channel name that the old source still has.
+    // Wait until the new primary has no channel to the old one, because an outside feed may need that channel's name.
     let feeds = workload.missing_feeds(primary.1).filter(|_| moving && primary.1.channels.is_empty());
     let start = |source: &ServerAddr| {
         duty(
@@ -73,8 +75,8 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
             "replication from the source outside the cluster has moved to the new primary",
         )
     });
-    // This lifts super_read_only for a moment, which a quarantined server must never see. Until it rejoins, that
-    // setting stops its events anyway.
+    // Disabling events turns `super_read_only` off for a moment, which must never happen on a quarantined server. Until
+    // the old primary rejoins, that setting stops its events anyway.
     let may_write = !old.channels.is_empty() || !old.identity.version.has_super_read_only();
     let moved = |event: &&EventName| {
         primary.setup.events.enabled.contains(event) || snapshot.workload.events.enabled.contains(event)
@@ -85,8 +87,8 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
     feeds.chain(events).collect()
 }
 
-/// Whether an old primary should wait a moment before it rejoins: once its feed has moved, the default channel is free
-/// again.
+/// Returns whether an old primary should wait a moment before it rejoins. Once its outside feed has moved to the new
+/// primary, its default replication channel is free again.
 pub(super) fn holds_feed(snapshot: &Snapshot, old: &Observation) -> bool {
     let recent = snapshot.workload.moving_since.is_some_and(|since| snapshot.at.since_ms(since) < HOLD_MS);
     let mut feeds = snapshot.workload.feeds.iter().filter_map(|source| feed(old, source));

@@ -39,8 +39,8 @@ impl Context<'_> {
         self.primary.1.not_originated(&errant)
     }
 
-    /// Returns a reason to refuse the injection if the old primary of the latest failover may also have some of these
-    /// transactions.
+    /// Returns a reason not to inject empty transactions for `set`, if the old primary of the latest failover may also
+    /// have some of these transactions.
     fn quarantined(&self, set: &GtidSet) -> Option<&'static str> {
         let last = self.last.filter(|last| last.phase.promoted())?;
         let has = |seen: &Observation| set.subtract(&seen.executed) != *set;

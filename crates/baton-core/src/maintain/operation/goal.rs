@@ -23,10 +23,10 @@ use crate::{
 /// Refusal message for changes to semi-sync that Baton manages.
 const MANAGED_SEMI_SYNC: &str =
     "Baton manages semi-sync in this cluster (durability.mode is SemiSync); change spec.durability instead";
-/// The reason attached to every action of an operation.
+/// The reason attached to every action of a `MysqlOperation`.
 const REQUESTED: &str = "a user requested the change";
 
-/// The inputs for evaluating an operation.
+/// The inputs for evaluating a `MysqlOperation`.
 #[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
     pub(super) snapshot: &'a Snapshot,
@@ -36,7 +36,7 @@ pub(super) struct Context<'a> {
     pub(super) last: Option<&'a Recovery>,
     /// The primary and its latest observation. The primary responds.
     pub(super) primary: (&'a ServerAddr, &'a Observation),
-    /// The server that the operation names.
+    /// The server that the `MysqlOperation` names.
     pub(super) server: &'a ServerAddr,
 }
 
@@ -58,7 +58,8 @@ pub(super) fn await_comparison() -> Next {
 }
 
 impl<'a> Context<'a> {
-    /// Returns the next step. `Err` is also a next step: the early result for a server that is unknown or unavailable.
+    /// Returns the next step of the operation. `Err` is also a next step: the early result for a server that is unknown
+    /// or unavailable.
     pub(super) fn next(self, task: Task, progress: &mut OperationRun) -> Result<Next, Next> {
         let addr = self.server;
         self.known(addr)?;
@@ -136,15 +137,15 @@ impl<'a> Context<'a> {
         seen.is_some_and(|seen| seen.semi_sync.replica_active && seen.channels.iter().any(connected))
     }
 
-    /// Returns the reason why the server should not be used as a source, if any.
+    /// Returns the reason why the server should not be used as a replication source, if any.
     pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
         // A primary under maintenance is still a valid source, because there is no alternative to it.
         let exempt = addr == self.primary.0 && self.policy.maintenance.contains(addr);
         relocation::unfit(self.snapshot, self.topology, self.policy, self.primary, addr).filter(|_| !exempt)
     }
 
-    /// Returns whether housekeeping would undo the change by repointing the server to the primary. `source` is the
-    /// requested source, or `None` for a detach.
+    /// Returns whether housekeeping would undo a relocate or detach operation by repointing the server to the primary.
+    /// `source` is the requested source, or `None` for a detach.
     pub(super) fn undone(&self, addr: &ServerAddr, source: Option<&ServerAddr>) -> bool {
         let Some(last) = self.last.filter(|last| last.phase.promoted()) else { return false };
         let left = |addr: &ServerAddr| last.left().any(|left| left == addr);
@@ -180,7 +181,7 @@ impl<'a> Context<'a> {
     }
 
     fn set_read_only(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
-        // A recovery that this process has just run has no start time yet. Treat it as newer than the request.
+        // A recovery that this process has just run has no start time yet. Treat it as newer than the `MysqlOperation`.
         let since = |last: &Recovery| last.began_ms.is_none_or(|began_ms| began_ms >= asked_ms);
         let promoted = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
         match () {
@@ -250,7 +251,7 @@ impl<'a> Context<'a> {
         match seen.semi_sync.replica_enabled {
             _ if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
             None => refuse("the semi-sync plugin that this operation needs is not loaded on the server"),
-            // The setting takes effect only when the receiver reconnects.
+            // A change of replica-side semi-sync takes effect only when the receiver reconnects.
             Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
             Some(_) if on => act(addr, Action::Acknowledge { on }),
             Some(_) => self.needed(addr).unwrap_or_else(|| act(addr, Action::Acknowledge { on })),
@@ -282,7 +283,7 @@ impl<'a> Context<'a> {
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match () {
             () if addr == self.primary.0 => refuse("this operation does not apply to the primary"),
-            // Check this only before the start, because the operation itself stops the threads.
+            // Check for stopped threads only before the operation starts, because the operation itself stops them.
             () if !progress.begun() && seen.channels.iter().any(stopped) => {
                 refuse("replication is stopped; start it first with StartReplica")
             }

@@ -115,7 +115,7 @@ impl Context<'_> {
             |leader: &ServerAddr| replicas.iter().filter(|addr| **addr != leader && follows(addr, leader)).count();
         let has = |addr: &ServerAddr| self.answering(addr).map_or(0, |seen| seen.total().count());
         let best = replicas.iter().rev().filter(|addr| self.unfit(addr).is_none());
-        // Remaining ties go to the lowest address.
+        // Among equally good new sources, the one with the lowest address wins.
         let best = best.max_by_key(|addr| (followers(addr), has(addr)));
         let best = best.filter(|addr| followers(addr) > 0).map(|addr| (*addr).clone());
         match progress.leader.clone().or(best) {
@@ -151,7 +151,7 @@ impl Context<'_> {
             () if !seen.settings.closed() => {
                 refuse("the server is writable, so both co-primaries would accept writes; make it read-only first")
             }
-            // The primary would replicate any errant transactions of the server.
+            // As a co-primary, the current primary would replicate any errant transactions of the server.
             () if let Some(reason) = self.unfit(addr) => Next::Never(reason),
             () => match obstacle(at_primary, seen, at_primary) {
                 Some(obstacle) => {

@@ -67,7 +67,7 @@ impl Context<'_> {
         let gtids = has.subtract(&errant);
         match (self.reset_objection(addr, seen, &errant), &progress.operation.kept) {
             (Some(objection), _) => return objection,
-            // The persisted set is never replaced, so no leader can act on an outdated version of it.
+            // The persisted GTID set to restore is never replaced, so no leader can act on an outdated version of it.
             (_, Some(kept)) if kept.gtids != gtids => {
                 return refuse(
                     "the GTID set of the server or of the primary changed during the operation; create a new \

@@ -9,13 +9,13 @@ use crate::model::{
     version::Version,
 };
 
-/// Maximum lag of a donor, in seconds.
+/// Maximum replication lag of a clone donor, in seconds.
 const LAG_S_MAX: u64 = 10;
 
 /// Privileges that Baton's account needs on the donor.
 const DONOR_RIGHTS: [&str; 1] = ["BACKUP_ADMIN"];
 
-/// Returns the donor, with an explanation if it is the primary.
+/// Returns the server to clone from, with an explanation if it is the primary.
 pub(super) fn choose<'a>(
     inputs: &DecisionInputs<'a>,
     recipient: &CloneProbe,

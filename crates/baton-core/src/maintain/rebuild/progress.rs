@@ -16,7 +16,7 @@ pub struct Copying {
     pub session: Option<u64>,
     /// Time since the clone began by the server's clock, in milliseconds.
     pub took_ms: u64,
-    /// Error message of a failed clone. Untrusted.
+    /// Error message of a failed clone. The text comes from the server and is untrusted.
     pub error: String,
 }
 
@@ -36,7 +36,7 @@ pub enum CloneProgress {
     /// The clone appears to have been interrupted, for this reason. This is conclusive only if it persists, because a
     /// server that shuts down after a successful clone shows the same state.
     Broken(String),
-    /// These probes allow no conclusion.
+    /// The probes allow no conclusion about the clone.
     Unknown,
 }
 

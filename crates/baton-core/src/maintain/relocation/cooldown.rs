@@ -19,7 +19,7 @@ pub struct Earlier {
     pub record: String,
     /// The intermediate primary that failed.
     pub lost: ServerAddr,
-    /// Final or current phase.
+    /// Final or current phase of the relocation.
     pub phase: Phase,
     /// Time since the relocation began, in milliseconds.
     pub age_ms: u64,
@@ -30,7 +30,7 @@ pub struct Earlier {
 }
 
 impl Earlier {
-    /// Returns whether this relocation can block the next one for the same server.
+    /// Returns whether this relocation can block the next one for the same intermediate primary.
     #[must_use]
     pub fn counts(&self, block_ms: u64) -> bool {
         !self.acknowledged && self.age_ms < block_ms
@@ -52,7 +52,8 @@ pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTr
     })
 }
 
-/// Returns the number of the cluster's next relocation record, based on the names of the existing ones.
+/// Returns the number for the `MysqlFailover` record of the cluster's next relocation, based on the names of the
+/// existing records.
 #[must_use]
 pub fn next_number(history: &[Earlier]) -> u64 {
     let number = |past: &Earlier| past.record.rsplit('-').next()?.parse::<u64>().ok();

@@ -1,7 +1,8 @@
-//! Runs one relocation, the recovery of a failed intermediate primary, from the creation of its record to its end.
+//! Runs one relocation, the recovery of a failed intermediate primary, from the creation of its `MysqlFailover` record
+//! to its end.
 //!
-//! The moves are planned again in every pass. The state between passes is essentially the record and the moves that
-//! must not be retried.
+//! The moves are planned again in every reconcile pass. The state between passes is essentially the record and the
+//! moves that must not be retried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,13 +27,13 @@ use crate::{
 
 /// Time limit of a relocation, in milliseconds. Replicas that remain are left to the next relocation.
 const TIME_LIMIT_MS: u64 = 120_000;
-/// Maximum time that replicas wait for the replica that is moved first, in milliseconds.
+/// Maximum time that replicas wait for their future source, another replica, to be moved first, in milliseconds.
 const REGROUP_MS: u64 = 10_000;
 /// Maximum wait for moved replicas to connect, in milliseconds.
 const SETTLE_MS: u64 = 10_000;
-/// Time without a failure diagnosis after which the server counts as recovered, in milliseconds.
+/// Time without a failure diagnosis after which the intermediate primary counts as recovered, in milliseconds.
 const RECOVERED_MS: u64 = 3000;
-/// Maximum number of attempts per move.
+/// Maximum number of attempts to repoint one replica to one source.
 const ATTEMPTS_MAX: u32 = 3;
 /// Maximum number of replicas that a message names.
 const NAMED_MAX: usize = 8;
@@ -49,10 +50,10 @@ pub struct RelocationRun {
     attempts: BTreeMap<(ServerAddr, ServerAddr), u32>,
     /// The running action of each replica, with its start time.
     in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
-    /// Replicas that were waiting for another replica when its move began.
+    /// Replicas that were waiting for their future source, another replica, when the repoint of that replica began.
     waiting: BTreeSet<ServerAddr>,
     acted_at: Mono,
-    /// Time since which the server is no longer diagnosed as failed.
+    /// Time since which the intermediate primary is no longer diagnosed as failed.
     back_since: Option<Mono>,
 }
 
@@ -67,7 +68,7 @@ pub struct RelocationStart<'a> {
     pub executor: &'a str,
     /// The diagnosis that triggered the relocation.
     pub analysis: &'a Analysis,
-    /// The evidence of the diagnosis, in the record's format.
+    /// The evidence of the diagnosis, in the format of the `MysqlFailover` record.
     pub evidence: Vec<Evidence>,
     /// Time of the first sign of the failure.
     pub first_sign: Mono,
@@ -76,7 +77,7 @@ pub struct RelocationStart<'a> {
 }
 
 impl RelocationRun {
-    /// Creates a relocation at `now`. It plans no action until its record is persisted.
+    /// Creates a relocation at `now`. It plans no action until its `MysqlFailover` record is persisted.
     #[must_use]
     pub fn new(now: Mono, snapshot: &Snapshot, plan: Plan, beginning: RelocationStart<'_>) -> Self {
         let RelocationStart { record, epoch, executor, analysis, evidence, first_sign, hooks } = beginning;
@@ -123,14 +124,14 @@ impl RelocationRun {
         &self.record
     }
 
-    /// Notes that the record is persisted, so that actions may start.
+    /// Notes that the `MysqlFailover` record is persisted, so that actions may start.
     pub fn recorded(&mut self, now: Mono) {
         self.since = now;
         self.record.timings.recorded.get_or_insert(now.since_ms(self.first_sign));
         self.record.phase = Phase::Completing;
     }
 
-    /// Ends the relocation as refused, because a hook vetoed it after the record was persisted.
+    /// Ends the relocation as refused, because a hook vetoed it after its `MysqlFailover` record was persisted.
     pub fn vetoed(&mut self, now: Mono, reason: String) {
         self.record.timings.completed = Some(now.since_ms(self.first_sign));
         self.record.message = reason;
@@ -143,7 +144,8 @@ impl RelocationRun {
         self.record.phase.finished()
     }
 
-    /// Returns the actions that are due. `called_for` is whether the server is still diagnosed as failed.
+    /// Returns the relocation's actions that are due. `called_for` is whether the intermediate primary is still
+    /// diagnosed as failed.
     pub fn pass(
         &mut self,
         snapshot: &Snapshot,

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// The inputs for choosing sources.
+/// The inputs for choosing new replication sources.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Context<'a> {
     pub(super) snapshot: &'a Snapshot,
@@ -58,7 +58,7 @@ impl<'a> Context<'a> {
         member.sources.iter().find(|source| *source != addr)
     }
 
-    /// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one.
+    /// Returns the reason why a server should not be used as a replication source, or `None` if it is a reliable one.
     pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
         let state = self.snapshot.servers.get(addr)?;
         let Some(seen) = state.answering() else { return Some("the server does not respond".to_owned()) };
@@ -129,7 +129,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Whether both threads of every channel run.
+/// Returns whether the receiver and the applier of every channel are running.
 fn replicates(seen: &Observation) -> bool {
     seen.channels.iter().all(|channel| channel.receiver == Receiver::Running && channel.applier_running)
 }

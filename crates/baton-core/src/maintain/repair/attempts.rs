@@ -10,11 +10,12 @@ use crate::{
 
 /// Minimum duration of a problem before the first repair, in milliseconds. A user may be working on the server.
 const FIRST_DELAY_MS: u64 = 10_000;
-/// Base of the backoff, in milliseconds. It is doubled for each attempt made, so the first pause is twice this value.
+/// Base of the backoff between repair attempts, in milliseconds. It is doubled for each attempt made, so the first
+/// pause is twice this value.
 const BACKOFF_MS: u64 = 10_000;
-/// Maximum number of attempts before the server is left to the user.
+/// Maximum number of repair attempts before the server is left to the user.
 const ATTEMPTS_MAX: u32 = 5;
-/// Time after the last attempt at which the count of a healthy server is reset, in milliseconds.
+/// Time after the last repair attempt at which a healthy server's count of attempts is reset, in milliseconds.
 const FORGET_MS: u64 = 600_000;
 
 /// The repair attempts on one server.
@@ -53,7 +54,7 @@ impl Attempts {
         now.since_ms(since) >= FIRST_DELAY_MS && backed_off && tried.count < ATTEMPTS_MAX
     }
 
-    /// Records an attempt. Returns whether it is the last one allowed.
+    /// Records a repair attempt on a server. Returns whether it is the last one allowed.
     pub fn tried(&mut self, now: Mono, addr: &ServerAddr) -> bool {
         let Some(tried) = self.servers.get_mut(addr) else { return false };
         (tried.count, tried.last) = (tried.count.saturating_add(1), now);

@@ -30,19 +30,20 @@ pub(super) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// Returns `None` if Baton does not manage semi-sync, or if the primary is unknown or unreachable.
+    /// Builds the inputs of semi-sync decisions. Returns `None` if Baton does not manage semi-sync, or if the primary
+    /// is unknown or unreachable.
     pub(super) fn of(snapshot: &'a Snapshot, policy: &'a Policy) -> Option<Self> {
         let primary = snapshot.primary.as_ref()?;
         let seen = snapshot.servers.get(primary)?.answering()?;
         Some(Self { snapshot, policy, spec: policy.semi_sync?, primary, seen })
     }
 
-    /// Returns the persisted membership, if it belongs to the current primary.
+    /// Returns the persisted semi-sync membership, if it belongs to the current primary.
     pub(super) fn recorded(&self) -> Option<&'a Membership> {
         self.snapshot.ledger.newest().filter(|known| known.source == *self.primary)
     }
 
-    /// Returns the reachable direct replicas.
+    /// Returns the primary's direct replicas that respond.
     pub(super) fn answering(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a Observation)> {
         self.replicas().filter_map(|(addr, state)| Some((addr, state.answering()?)))
     }
@@ -151,7 +152,7 @@ impl<'a> Context<'a> {
     /// Checks whether a server can no longer send ACKs to the primary, even with semi-sync enabled: it is reachable,
     /// and has no source or replicates from another replica of the primary.
     pub(super) fn has_left(&self, state: &ServerState) -> bool {
-        // Any other source does not qualify: the server may be repointed to the primary at any moment, with semi-sync
+        // A server with any other source has not left: it may be repointed to the primary at any moment, with semi-sync
         // still enabled.
         let below = |source: &ServerAddr| source != self.primary && self.snapshot.leads_to(source, self.primary);
         let elsewhere = |channel: &Channel| self.snapshot.source_of(channel).is_some_and(below);

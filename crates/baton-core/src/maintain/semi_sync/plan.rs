@@ -33,14 +33,14 @@ const FIRST_PROBES_MS: u64 = 2000;
 /// Changes needed to bring semi-sync in line with the spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// Membership to persist in place of the current one.
+    /// Semi-sync membership to persist in place of the current one.
     pub record: Option<Membership>,
     /// Actions to run, at most one per server.
     pub duties: Vec<PlannedAction>,
 }
 
-/// Computes the plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is not
-/// writable.
+/// Computes the semi-sync plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is
+/// not writable.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     let Some(cx) = Context::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
@@ -82,8 +82,8 @@ fn is_starting(snapshot: &Snapshot) -> bool {
 fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     let opens = cx.policy.failover.read_only == Mode::Automatic && !cx.policy.maintenance.contains(cx.primary);
     let known = cx.recorded().filter(|_| opens)?;
-    // Every member must be reachable. Otherwise a substitute would be assumed to have commits that only the unreachable
-    // member acknowledged.
+    // Every persisted semi-sync replica must be reachable. Otherwise a substitute would be assumed to have commits that
+    // only the unreachable replica acknowledged.
     let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
     let below = cx.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
     if !known.ackers.iter().all(responds) || cx.enough(below) {
@@ -97,8 +97,8 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     (more != *known).then_some(more)
 }
 
-/// Returns the membership to persist: the selected replicas (`wanted`), and every previous member that is not proven to
-/// have stopped sending ACKs.
+/// Returns the semi-sync membership to persist: the selected replicas (`wanted`), and every previous member that is not
+/// proven to have stopped sending ACKs.
 fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     let known = cx.recorded();
     let may_still = |addr: &&ServerAddr| {
@@ -130,8 +130,8 @@ fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     }
 }
 
-/// Returns the wait count to persist. It is lowered before the primary's setting and raised after it, so it never
-/// exceeds the real one.
+/// Returns the semi-sync wait count to persist. It is lowered before the primary's setting and raised after it, so it
+/// never exceeds the real one.
 fn acks(cx: &Context<'_>, known: Option<&Membership>) -> u32 {
     let waits = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled).map(|source| source.wait_count);
     let spec = cx.spec.acks;
@@ -205,7 +205,7 @@ fn load(addr: &ServerAddr) -> Option<PlannedAction> {
     Some(PlannedAction { server: addr.clone(), action: Action::LoadSemiSync, reason })
 }
 
-/// Returns the action needed on the primary, if any.
+/// Returns the action that corrects the primary's semi-sync settings or loads its plugins, if one is needed.
 fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedAction> {
     let semi_sync = &cx.seen.semi_sync;
     let duty = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });

@@ -14,8 +14,8 @@ use crate::{
     report::reason::Reason,
 };
 
-/// Semi-sync priority of a server whose query returns none. Higher priorities are selected first, and 0 is never
-/// selected.
+/// Semi-sync priority of a server for which `queries.semiSyncPriority` returns none. Higher priorities are selected
+/// first, and 0 is never selected.
 const PRIORITY: u32 = 1;
 
 /// Reason why the semi-sync settings in the spec cannot be met.
@@ -73,9 +73,9 @@ impl Unmet {
 /// Result of selecting the semi-sync replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Choice {
-    /// Selected replicas. There may be too few if `unmet` is set.
+    /// Replicas selected to send semi-sync ACKs. There may be too few if `unmet` is set.
     pub ackers: BTreeSet<ServerAddr>,
-    /// Reason why the spec cannot be met, if any.
+    /// Reason why the semi-sync settings in the spec cannot be met, if any.
     pub unmet: Option<Unmet>,
 }
 
