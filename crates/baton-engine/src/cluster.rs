@@ -59,24 +59,24 @@ use baton_core::{
 /// Maximum number of queued probe results that are applied before a reconcile pass.
 const PROBES_PER_PASS: usize = 64;
 
-/// Result of a background task.
+/// Result of an action or API call that the cluster's task ran in the background.
 enum Completion {
     /// Result of an action on a server, with the backoff to apply afterwards.
     Action(ServerAddr, Backoff, Result<Box<Observation>, ActionError>),
     /// Result of persisting the set of semi-sync replicas.
     Members(Membership, Result<(), JournalError>),
-    /// Result of taking over or recreating the record of an unfinished recovery.
+    /// Result of taking over or recreating the MysqlFailover record of an unfinished recovery.
     Claim(Result<Box<Recovery>, JournalError>),
-    /// Result of reading all records because none was known for this epoch. Includes the epoch's record if the list
-    /// omitted it and it was fetched by name.
+    /// Result of reading all MysqlFailover records because none was known for this epoch. Includes the epoch's record
+    /// if the list omitted it and it was fetched by name.
     Read(Epoch, Result<Box<(History, Option<Recovery>)>, JournalError>),
-    /// Result of writing a refusal, with the refused request and the reason.
+    /// Result of persisting the refusal of a failover or switchover request, with the request and the reason.
     Refused(Box<Request>, String, Result<(), JournalError>),
     /// Result of persisting the outcome of a switchover's checks.
     Checked(Box<Request>, Box<Result<Checked, JournalError>>),
-    /// Result of a write to a relocation's record.
+    /// Result of a write to the MysqlFailover record of a replica relocation.
     Relocation(Write, Result<(), JournalError>),
-    /// Result of taking over the record of an unfinished relocation.
+    /// Result of taking over the MysqlFailover record of an unfinished replica relocation.
     RelocationClaim(Result<Box<Recovery>, JournalError>),
     /// Result of writing the progress of a `MysqlOperation` to its status.
     Operation(Result<(), JournalError>),
@@ -85,7 +85,7 @@ enum Completion {
 /// The task that monitors and manages one cluster.
 pub struct Cluster<W> {
     key: ClusterKey,
-    /// Name of this process in records.
+    /// Name under which this process appears as the executor in MysqlFailover records.
     executor: String,
     world: Arc<W>,
     inputs: Inputs,
@@ -104,7 +104,7 @@ pub struct Cluster<W> {
     operations: Operations,
     actions: Actions,
     semi_sync: SemiSyncState,
-    /// Running actions and API calls, except those of the recovery's runner.
+    /// Running server actions and API calls, except those of a recovery.
     background: FuturesUnordered<BoxFuture<'static, Completion>>,
 
     scheduler: PassScheduler,
@@ -122,7 +122,7 @@ impl<W> std::fmt::Debug for Cluster<W> {
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Creates a task without any probe results. `executor` identifies this process in records.
+    /// Creates a cluster's task without any probe results. `executor` identifies this process in MysqlFailover records.
     pub fn new(key: ClusterKey, executor: &str, world: Arc<W>, mut inputs: Inputs, outputs: Outputs) -> Self {
         let now = world.now();
         let desired = inputs.desired.borrow_and_update().clone();
@@ -160,7 +160,7 @@ impl<W: ClusterPorts> Cluster<W> {
         cluster
     }
 
-    /// Runs the task until its input channels are closed.
+    /// Runs the cluster's task until its input channels are closed.
     pub async fn run(mut self) {
         let world = Arc::clone(&self.world);
         let tick_ms = |task: &Self| task.scheduler.tick_ms(task.recovery.is_running());
@@ -218,7 +218,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Checks whether all servers are down, and no recovery or request is waiting for them.
+    /// Checks whether all servers are down, and no recovery or user request is waiting for them.
     fn is_idle_and_down(&self) -> bool {
         !self.has_unfinished_recovery()
             && all_servers_down(&self.snapshot)
@@ -308,7 +308,8 @@ impl<W: ClusterPorts> Cluster<W> {
         decide::decide(&self.snapshot, &facts)
     }
 
-    /// Starts the leader's work for one pass, while it runs no recovery. Leadership is guaranteed up to `until`.
+    /// Starts the leader's work for one reconcile pass, while it runs no recovery. Leadership is guaranteed up to
+    /// `until`.
     ///
     /// The order matters for safety. Each server runs one action at a time, so an earlier step takes a server from the
     /// later ones. Steps 1, 4 and 6 change no server in a pass in which step 2 starts or resumes a recovery, because
@@ -330,8 +331,8 @@ impl<W: ClusterPorts> Cluster<W> {
         // 1. Relocation. Replicas of a failed intermediate primary receive nothing until they are moved, so
         //    housekeeping must not occupy them first.
         self.relocate(now, until, &outlook);
-        // 2. A recovery or the answer to a request, and otherwise housekeeping. Fencing an old primary must not wait
-        //    for a repair or an operation on the same server.
+        // 2. A recovery or the answer to a failover or switchover request, and otherwise housekeeping. Fencing an old
+        //    primary must not wait for a repair or an operation on the same server.
         self.execute_next(now, until, next);
         // 3. A switchover that cannot start yet moves to the end of the queue, so that step 6 sees the next request.
         if let Some(checked) = postponed {
@@ -342,7 +343,8 @@ impl<W: ClusterPorts> Cluster<W> {
         // 5. Semi-sync membership. The set was planned before steps 1 to 4. Writing it after them keeps every replica
         //    on which they have started to enable semi-sync.
         self.update_members(now, members);
-        // 6. Operations that users request come last, so that they never delay an automatic action of this pass.
+        // 6. Requested `MysqlOperation`s come last, so that they never delay an automatic action of this reconcile
+        //    pass.
         self.operate(now, until, may_operate);
     }
 
@@ -354,7 +356,7 @@ impl<W: ClusterPorts> Cluster<W> {
         self.snapshot.ledger.written = None;
     }
 
-    /// Answers a request, starts or resumes a recovery, or starts housekeeping actions.
+    /// Answers a failover or switchover request, starts or resumes a recovery, or starts housekeeping actions.
     fn execute_next(&mut self, now: Mono, until: Mono, next: Next) {
         match next {
             _ if self.recovery.is_claiming() => {}

@@ -43,7 +43,7 @@ use baton_core::{
 /// The leader's next action.
 #[derive(Debug, Clone)]
 pub enum Next {
-    /// Resume the unfinished recovery with this record name.
+    /// Resume the unfinished recovery whose MysqlFailover record has this name.
     Resume(String),
     /// Answer a user's request for a failover or switchover.
     Answer(Answer),
@@ -113,7 +113,8 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
         outlook.reasons.insert(addr, reason);
     }
-    // These two cases change only the reported readiness. A failover is still attempted.
+    // A forbidden MysqlFailover record and a hook that would veto change only the reported readiness. A failover is
+    // still attempted.
     let readiness = match &history.barred {
         Some((until, reason)) if snapshot.at < *until => readiness.barred(reason),
         _ => readiness.refused_by(&policy.hooks),
@@ -217,7 +218,8 @@ pub fn cause(analysis: &Analysis) -> Cause {
     Cause { analysis: analysis.code.name().to_owned(), server: analysis.server.clone(), reason: String::new() }
 }
 
-/// Converts the evidence of an analysis for the record, with times relative to the first sign of the failure.
+/// Converts the evidence of an analysis for the MysqlFailover record, with times relative to the first sign of the
+/// failure.
 #[must_use]
 pub fn evidence(analysis: &Analysis, first_sign: Mono) -> Vec<Evidence> {
     let relative = |at: Mono| {

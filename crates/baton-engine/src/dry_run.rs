@@ -19,9 +19,10 @@ use baton_core::{
     },
 };
 
-/// Simulated time between two steps, in milliseconds.
+/// Simulated time between two steps of the failover state machine, in milliseconds.
 const STEP_MS: u64 = 20;
-/// Number of steps after which the failover counts as blocked. This equals ten simulated seconds.
+/// Number of state machine steps after which the simulated failover counts as blocked. This equals ten simulated
+/// seconds.
 const STEPS_MAX: usize = 500;
 /// Remaining leadership time that the state machine is given at every step, in milliseconds.
 const LEASE_LEFT_MS: u64 = 2000;

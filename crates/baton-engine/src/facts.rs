@@ -1,5 +1,5 @@
-//! Inputs of a cluster's task other than probe results: the spec, the persisted status, the recovery records and the
-//! epoch.
+//! Inputs of a cluster's task other than probe results: the spec, the persisted status, the MysqlFailover records and
+//! the epoch.
 
 use std::collections::BTreeSet;
 
@@ -40,20 +40,20 @@ pub struct Desired {
 }
 
 impl Desired {
-    /// Creates a value with only a policy, a primary and an epoch. The rest of the status is empty.
+    /// Creates a desired state with only a policy, a primary and an epoch. The rest of the status is empty.
     #[must_use]
     pub fn new(policy: Policy, primary: Option<ServerAddr>, epoch: Epoch) -> Self {
         Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new(), workload: None }
     }
 }
 
-/// Recovery records and open requests of a cluster, as last read. A user's request is persisted only in its own
-/// resource.
+/// MysqlFailover records and open user requests of a cluster, as last read. A user's request is persisted only in its
+/// own resource.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct History {
-    /// Summaries of all retained recovery records.
+    /// Summaries of all retained MysqlFailover records.
     pub past: Vec<Past>,
-    /// Name of the record of an unfinished recovery.
+    /// Name of the MysqlFailover record of an unfinished recovery.
     pub unfinished: Option<String>,
     /// Whether the unfinished recovery is a switchover.
     #[serde(default)]
@@ -68,12 +68,13 @@ pub struct History {
     pub requests: Vec<Request>,
     /// Relocations of the replicas of failed intermediate primaries.
     pub relocations: Vec<Earlier>,
-    /// Name of the record of an unfinished relocation.
+    /// Name of the MysqlFailover record of an unfinished replica relocation.
     pub relocating: Option<String>,
     /// Unfinished `MysqlOperation` requests, oldest first, or `None` if they were not read.
     #[serde(skip)]
     pub operations: Option<Vec<Operation>>,
-    /// Set after the API server forbade creating a record: the time until which this is reported, and the reason.
+    /// Set after the API server forbade creating a MysqlFailover record: the time until which this is reported, and the
+    /// reason.
     #[serde(skip)]
     pub barred: Option<(Mono, String)>,
 }
@@ -87,7 +88,7 @@ impl History {
     pub fn renew(&mut self, mut read: Self, passed_ms: u64) {
         let newer = |own: &Recovery| read.last.as_ref().is_none_or(|last| last.epoch < own.epoch);
         let own = self.last.take().filter(newer);
-        // A stale read omits the record, or shows it as unfinished.
+        // A stale read omits the MysqlFailover record, or shows it as unfinished.
         let late = |past: &Past| {
             let known = read.past.iter().find(|known| known.name == past.name);
             known.is_none_or(|known| past.phase.finished() && !known.phase.finished())
@@ -127,8 +128,8 @@ impl History {
     }
 }
 
-/// Returns the primary according to the newer of the status and the last record. The record wins if the status still
-/// names the server that it replaced, because the executor may have died before the status was updated.
+/// Returns the primary according to the newer of the status and the last MysqlFailover record. The record wins if the
+/// status still names the server that it replaced, because the executor may have died before the status was updated.
 #[must_use]
 pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
     let replaced = |record: &&Recovery| {
@@ -143,7 +144,7 @@ pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<Se
 pub struct Facts<'a> {
     /// The spec and persisted status.
     pub desired: &'a Desired,
-    /// The recovery records.
+    /// The cluster's MysqlFailover records.
     pub history: &'a History,
     /// The highest known epoch.
     pub epoch: Epoch,

@@ -1,7 +1,7 @@
 //! Executor that a Job uses to run a single recovery to completion.
 //!
 //! The Job does not rely on the operator's view of the servers. It probes them itself, starting before it holds the
-//! executor lease. It resumes the recovery from the record, as a new leader does.
+//! executor lease. It resumes the recovery from its MysqlFailover record, as a new leader does.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -109,7 +109,8 @@ impl<W: ClusterPorts> JobExecutor<W> {
         self.publish_schedule();
     }
 
-    /// Adds the servers that the record names, and waits up to `FIRST_PROBE_MS` for every server's first probe.
+    /// Adds the servers that the MysqlFailover record names, and waits up to `FIRST_PROBE_MS` for every server's first
+    /// probe.
     async fn probe_all(&mut self, record: &Recovery) {
         let candidates = record.candidates.iter().map(|candidate| &candidate.server);
         let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(candidates);

@@ -1,5 +1,5 @@
-//! Traits through which the engine reaches MySQL sessions, persisted records, Jobs, leadership and the clock. The MySQL
-//! and Kubernetes adapters implement them, as do the tests and the simulation.
+//! Traits through which the engine reaches MySQL sessions, MysqlFailover records, Jobs, leadership and the clock. The
+//! MySQL and Kubernetes adapters implement them, as do the tests and the simulation.
 
 use std::future::Future;
 
@@ -61,31 +61,32 @@ pub trait Leadership: Send + Sync + 'static {
     fn leader_until(&self) -> Option<Mono>;
 }
 
-/// Error from reading or writing a record.
+/// Error from reading or writing a MysqlFailover record or another Kubernetes resource.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
-    /// Another process won the epoch or executes this record, or the record was deleted. The caller must stop acting.
+    /// Another process won the epoch or executes this MysqlFailover record, or the record was deleted. The caller must
+    /// stop acting.
     #[error("the resource was taken over, changed or deleted: {0}")]
     Lost(String),
     /// The API server was unreachable or returned an error. It is unknown whether the write took effect.
     #[error("failed to read or write the resource: {0}")]
     Unavailable(String),
-    /// The API server forbade creating the record, so the record does not exist.
+    /// The API server forbade creating the MysqlFailover record, so the record does not exist.
     #[error("{0}")]
     Forbidden(String),
-    /// The record was created, but a hook vetoed the recovery before any server was changed.
+    /// The MysqlFailover record was created, but a hook vetoed the recovery before any server was changed.
     #[error("{0}")]
     Vetoed(String),
 }
 
-/// Persists the recovery records of one cluster, and routes its clients.
+/// Persists the MysqlFailover records of one cluster, and routes its clients.
 pub trait Journal: Send + Sync + 'static {
-    /// Creates the record of `recovery`, and wins its epoch by compare-and-swap on a fresh read. Fails unless both
-    /// succeed. Then waits for the hooks that can veto the recovery. Idempotent.
+    /// Creates the MysqlFailover record of `recovery`, and wins its epoch by compare-and-swap on a fresh read. Fails
+    /// unless both succeed. Then waits for the hooks that can veto the recovery. Idempotent.
     fn begin(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// Reads all records of this cluster, bypassing any cache. The default returns none, which suits an implementation
-    /// without other writers.
+    /// Reads all MysqlFailover records of this cluster, bypassing any cache. The default returns none, which suits an
+    /// implementation without other writers.
     fn history(&self) -> impl Future<Output = Result<History, JournalError>> + Send {
         async { Ok(History::default()) }
     }
@@ -96,11 +97,11 @@ pub trait Journal: Send + Sync + 'static {
         Some(RecoveryPermit::free())
     }
 
-    /// Writes the current state of `recovery` to its record.
+    /// Writes the current state of `recovery` to its MysqlFailover record.
     fn save(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// Makes `executor` the executor of the unfinished record `name`, and returns a fresh read of it. A record that
-    /// cannot be resumed is returned as finished.
+    /// Makes `executor` the executor of the unfinished MysqlFailover record `name`, and returns a fresh read of it. A
+    /// record that cannot be resumed is returned as finished.
     ///
     /// A record that is reserved for a Job is taken over only if it still has the version in `over`, which the caller
     /// saw expire.
@@ -111,7 +112,7 @@ pub trait Journal: Send + Sync + 'static {
         over: Option<&JobReservation>,
     ) -> impl Future<Output = Result<Recovery, JournalError>> + Send;
 
-    /// Writes the reason for refusing the request `name` to its status. The request must not have started.
+    /// Writes the reason for refusing the failover request `name` to its status. The request must not have started.
     fn refuse(&self, name: &str, reason: &str) -> impl Future<Output = Result<(), JournalError>> + Send;
 
     /// Writes the check results to the status of a switchover request, and returns them. If all checks passed, first
@@ -143,17 +144,19 @@ pub trait Journal: Send + Sync + 'static {
 
 /// Creates Jobs and hands recoveries over to them.
 pub trait Jobs: Send + Sync + 'static {
-    /// Returns the name of the Job for `record`, whether or not that Job exists, or `None` if Jobs are unavailable.
+    /// Returns the name of the Job for the MysqlFailover `record`, whether or not that Job exists, or `None` if Jobs
+    /// are unavailable.
     ///
-    /// `request` is the UID of the user's request, or empty for an automatic recovery. The UID is needed because an
-    /// earlier request may have had the same name.
+    /// `request` is the UID of the user's failover request, or empty for an automatic recovery. The UID is needed
+    /// because an earlier request may have had the same name.
     fn job_for(&self, record: &str, request: &str) -> Option<String>;
 
     /// Creates the Job that `recovery` names. Also succeeds if the Job already exists. The error is a description of
     /// the failure.
     fn start_job(&self, recovery: &Recovery) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Hands the record to its Job by writing it without its current executor, `recovery.executor`. Idempotent.
+    /// Hands the MysqlFailover record to its Job by writing it without its current executor, `recovery.executor`.
+    /// Idempotent.
     fn leave(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 }
 

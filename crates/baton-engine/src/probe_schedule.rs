@@ -18,7 +18,7 @@ const RECOVERING_MS: u64 = 100;
 /// Longest time for which probes run at the fast rate after the primary starts failing them, in milliseconds.
 const URGENT_MS: u64 = 60_000;
 
-/// Probe schedule of a cluster, and the targets of its background tasks.
+/// Probe schedule of a cluster, and the servers on which Baton reads or writes its own tables in the background.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterProbeSchedule {
     /// Servers to probe, each with its probe interval in milliseconds.

@@ -30,7 +30,7 @@ use baton_core::{
     report::status::ClusterView,
 };
 
-/// Pause between two passes, in milliseconds.
+/// Pause between two passes of the rebuild task, in milliseconds.
 const PASS_INTERVAL_MS: u64 = 1000;
 /// Interval at which a blocked or failed rebuild is evaluated again, in milliseconds.
 const EVALUATE_INTERVAL_MS: u64 = 5000;
@@ -40,9 +40,9 @@ const EVALUATE_INTERVAL_MS: u64 = 5000;
 pub struct Inputs<D> {
     /// The spec and persisted status of the `MysqlCluster`.
     pub desired: watch::Receiver<D>,
-    /// The recovery records and open requests.
+    /// The cluster's MysqlFailover records, and the user requests that are still open.
     pub history: watch::Receiver<History>,
-    /// The view that the cluster's task publishes.
+    /// The cluster's status, as the cluster's task publishes it.
     pub view: watch::Receiver<Option<ClusterView>>,
 }
 
@@ -68,7 +68,7 @@ pub fn run<P: RebuildPort>(
     join(controller.run(), clones.for_each_concurrent(None, |clone| clone)).map(drop)
 }
 
-/// Values of the input channels on which one pass decides.
+/// Values of the input channels on which one pass of the rebuild task decides.
 struct Pass<P: RebuildPort> {
     desired: P::Desired,
     view: ClusterView,
@@ -96,7 +96,7 @@ struct Controller<P: RebuildPort> {
     key: ClusterKey,
     ports: Arc<P>,
     inputs: Inputs<P::Desired>,
-    /// Queue of futures that [`run`] polls concurrently with the passes.
+    /// Queue of futures that [`run`] polls concurrently with the passes of the rebuild task.
     background: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
     clone: Option<StartedClone>,
     tracking: Option<Tracking>,
@@ -115,14 +115,14 @@ impl<P: RebuildPort> Controller<P> {
             if !self.is_leader() {
                 self.tracking = None;
             } else if let Some(pass) = self.read_inputs() {
-                // Boxed, so that the state of a pass does not stay allocated for every cluster.
+                // Boxed, so that the state of a rebuild pass does not stay allocated for every cluster.
                 Box::pin(self.reconcile(pass)).await;
             }
             self.ports.sleep_ms(PASS_INTERVAL_MS).await;
         }
     }
 
-    /// Returns the current inputs, or `None` until the cluster's task has published a view.
+    /// Returns the rebuild task's current inputs, or `None` until the cluster's task has published a status.
     fn read_inputs(&mut self) -> Option<Box<Pass<P>>> {
         let desired = self.inputs.desired.borrow_and_update().clone();
         let view = self.inputs.view.borrow_and_update().clone()?;

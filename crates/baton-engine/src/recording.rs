@@ -90,7 +90,7 @@ impl Recording {
         render(&decide_without_requests(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
 
-    /// Checks whether two lines of [`Self::decide_without_requests`] or [`Self::play`] state the same part of a decision. Servers,
+    /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
     /// analyses, reasons, verdicts and actions are compared. Explanations are not, because versions word them
     /// differently.
     #[must_use]

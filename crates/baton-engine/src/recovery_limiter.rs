@@ -50,7 +50,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Returns the sort key within a namespace. The lowest key is served first.
+    /// Returns the sort key of a waiting cluster within a namespace. The lowest key is served first.
     fn rank(&self, now: Mono) -> (bool, Reverse<u32>, u64) {
         let starving = now.since_ms(self.since) >= STARVATION_MS;
         (!starving, Reverse(if starving { 0 } else { self.priority }), self.number)
@@ -122,7 +122,7 @@ impl RecoveryLimiter {
     #[must_use]
     pub fn try_acquire(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         let mut queue = self.queue();
-        // Drop stale entries, including this cluster's own, so that an old request earns no waiting time.
+        // Drop stale queue entries, including this cluster's own, so that an old permit request earns no waiting time.
         queue.waiting.retain(|_, waiting| now.since_ms(waiting.asked) <= STALE_MS);
         let new = Waiting { number: queue.next, priority, since: now, asked: now };
         let own = queue.waiting.entry(cluster.clone()).or_insert(new);

@@ -12,12 +12,12 @@ use baton_core::{
     model::{id::ServerAddr, time::Mono},
 };
 
-/// Backoff after an answer to a request could not be written, in milliseconds.
+/// Backoff after an answer to a failover or switchover request could not be written, in milliseconds.
 const RETRY_MS: u64 = 1000;
 /// Grace period for checking a switchover, for example after its target was moved, in milliseconds.
 const GRACE_MS: u64 = 3000;
 
-/// Open requests as last read, each with this process's progress on it.
+/// Open failover and switchover requests as last read, each with this process's progress on it.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     open: Vec<OpenRequest>,
@@ -28,11 +28,12 @@ pub(super) struct Requests {
 struct OpenRequest {
     request: Request,
     since: Mono,
-    /// Whether the request is being answered, or was answered and reads do not show that yet.
+    /// Whether the failover or switchover request is being answered, or was answered and reads do not show that yet.
     taken: bool,
-    /// Time at which the request was last deferred because it could not start yet.
+    /// Time at which the switchover request was last deferred because it could not start yet.
     postponed_at: Mono,
-    /// Names of the failed checks that were already reported. A check that fails intermittently is reported only once.
+    /// Names of the failed switchover checks that were already reported. A check that fails intermittently is reported
+    /// only once.
     reported: BTreeSet<&'static str>,
 }
 
@@ -48,13 +49,15 @@ impl OpenRequest {
 }
 
 impl Requests {
-    /// Replaces the queue with the requests read at `now`, keeping the local progress of those already known.
+    /// Replaces the queue with the failover and switchover requests read at `now`, keeping the local progress of those
+    /// already known.
     pub(super) fn read(&mut self, read: Vec<Request>, now: Mono) {
         let mut known = std::mem::take(&mut self.open);
         for request in read {
             let old = known.iter().position(|open| open.request.uid == request.uid);
             self.open.push(match old.map(|index| known.swap_remove(index)) {
-                // The deadline passed while the request could not be answered. Adopt the new read, which reports that.
+                // The switchover's deadline passed while it could not be answered. Use the newly read request, which
+                // reports the expiry as its problem.
                 Some(old) if request.problem.is_some() && old.deadline().plus_ms(GRACE_MS) < now => {
                     OpenRequest { request: Request { server: old.request.server, ..request }, ..old }
                 }
@@ -64,28 +67,28 @@ impl Requests {
         }
     }
 
-    /// Returns the oldest request that is not being answered, and its age in milliseconds. Deferred requests come last,
-    /// the least recently deferred one first.
+    /// Returns the oldest failover or switchover request that is not being answered, and its age in milliseconds.
+    /// Deferred requests come last, the least recently deferred one first.
     pub(super) fn first(&self, now: Mono) -> Option<(&Request, u64)> {
         let open = self.open.iter().filter(|open| !open.taken && now >= self.not_before);
         let open = open.min_by_key(|open| open.postponed_at)?;
         Some((&open.request, now.since_ms(open.since)))
     }
 
-    /// Marks the next request as being answered, and returns it.
+    /// Marks the next failover or switchover request as being answered, and returns it.
     pub(super) fn take(&mut self, now: Mono) -> Option<Request> {
         let uid = self.first(now)?.0.uid.clone();
         self.take_by_uid(&uid)
     }
 
-    /// Marks the request with this UID as being answered and returns it, if it is still open.
+    /// Marks the failover or switchover request with this UID as being answered and returns it, if it is still open.
     pub(super) fn take_by_uid(&mut self, uid: &str) -> Option<Request> {
         let open = self.open.iter_mut().find(|open| !open.taken && open.request.uid == uid)?;
         open.taken = true;
         Some(open.request.clone())
     }
 
-    /// Defers the next request, which cannot start yet, to the end of the queue.
+    /// Defers the next switchover request, which cannot start yet, to the end of the queue.
     ///
     /// Takes and returns the request if its status should report why it waits. That is the case if a failed check was
     /// not reported before, and more than `GRACE_MS` remain until the deadline.
@@ -93,7 +96,7 @@ impl Requests {
         let uid = self.first(now)?.0.uid.clone();
         let open = self.open.iter_mut().find(|open| open.request.uid == uid)?;
         open.postponed_at = now;
-        // Pin the request to the current primary, because it was not meant for a later one.
+        // Pin the switchover request to the current primary, because it was not meant for a later one.
         open.request.server = open.request.server.take().or_else(|| checked.from.clone());
         let failed = checked.checks.iter().filter(|check| !check.passed).map(|check| check.name);
         let before = open.reported.len();
@@ -105,27 +108,29 @@ impl Requests {
         Some(open.request.clone())
     }
 
-    /// Returns the request with this UID to the queue, for example after its reason for waiting was reported.
+    /// Returns the failover or switchover request with this UID to the queue, for example after its reason for waiting
+    /// was reported.
     pub(super) fn requeue(&mut self, uid: &str) {
         self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.taken = false);
     }
 
-    /// Checks whether any request is a switchover, including those that are being answered.
+    /// Checks whether any queued request is a switchover, including those that are being answered.
     pub(super) fn has_switchover(&self) -> bool {
         self.open.iter().any(|open| open.request.switchover.is_some())
     }
 
-    /// Checks whether the request with this UID exists and is not being answered.
+    /// Checks whether the failover or switchover request with this UID exists and is not being answered.
     pub(super) fn is_open(&self, uid: &str) -> bool {
         self.open.iter().any(|open| !open.taken && open.request.uid == uid)
     }
 
-    /// Returns the candidate that the request with this UID names.
+    /// Returns the server that the failover or switchover request with this UID asks to promote.
     pub(super) fn candidate(&self, uid: &str) -> Option<ServerAddr> {
         self.open.iter().find(|open| open.request.uid == uid)?.request.candidate.clone()
     }
 
-    /// Extends the deadline of the request with this UID, so that at least `GRACE_MS` remain for it to start.
+    /// Extends the deadline of the switchover request with this UID, so that at least `GRACE_MS` remain for it to
+    /// start.
     pub(super) fn extend_deadline(&mut self, uid: &str, now: Mono) {
         for open in self.open.iter_mut().filter(|open| open.request.uid == uid) {
             let patience_ms = open.request.switchover.as_ref().map_or(0, |options| options.patience_ms);
@@ -133,8 +138,8 @@ impl Requests {
         }
     }
 
-    /// Pins the request with this UID to `primary`, unless it is already pinned. It then never applies to another
-    /// primary.
+    /// Pins the failover or switchover request with this UID to `primary`, unless it is already pinned. It then never
+    /// applies to another primary.
     pub(super) fn pin_to_primary(&mut self, uid: &str, primary: &ServerAddr) {
         let open = self.open.iter_mut().find(|open| open.request.uid == uid);
         if let Some(open) = open {
@@ -142,15 +147,16 @@ impl Requests {
         }
     }
 
-    /// Requeues the request with this UID after a failed attempt to answer it, and pauses the queue for `RETRY_MS`.
+    /// Requeues the failover or switchover request with this UID after a failed attempt to answer it, and pauses the
+    /// queue for `RETRY_MS`.
     pub(super) fn retry_later(&mut self, uid: &str, now: Mono) {
         self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.reported.clear());
         self.requeue(uid);
         self.not_before = now.plus_ms(RETRY_MS);
     }
 
-    /// Handles the end of a recovery that a request triggered. If the record is still `Pending`, the recovery never
-    /// started and the request is requeued.
+    /// Handles the end of a recovery that a user request triggered. If its MysqlFailover record is still `Pending`, the
+    /// recovery never started and the request is requeued.
     pub(super) fn ended(&mut self, record: &Recovery, now: Mono) {
         let triggered = |request: &Request| match &record.switchover {
             Some(switchover) => request.uid == switchover.uid,

@@ -1,5 +1,5 @@
-//! Driver of the recovery state machine. It executes the machine's effects concurrently and feeds their results back,
-//! as long as this process is guaranteed to be the leader.
+//! Driver of the recovery state machine. It executes the machine's effects (server actions and API calls) concurrently
+//! and feeds their results back, as long as this process is guaranteed to be the leader.
 
 use std::sync::{
     Arc,
@@ -28,13 +28,14 @@ pub struct Runner<W> {
     in_flight: FuturesUnordered<BoxFuture<'static, Event>>,
     saving: bool,
     save_again: bool,
-    /// Whether to hand the record to its Job as soon as no write of the record is in flight.
+    /// Whether to hand the recovery to its Job as soon as no write of the MysqlFailover record is in flight.
     delegate_pending: bool,
-    /// Whether another process has become the record's executor, or the record was deleted.
+    /// Whether another process has become the recovery's executor, or the MysqlFailover record was deleted.
     replaced: Arc<AtomicBool>,
-    /// Whether the recovery could not begin because its record name or epoch was already taken.
+    /// Whether the recovery could not begin because its epoch or the name of its MysqlFailover record was already
+    /// taken.
     taken: Arc<AtomicBool>,
-    /// Whether the API server forbade creating the record.
+    /// Whether the API server forbade creating the MysqlFailover record.
     forbidden: Arc<AtomicBool>,
 }
 
@@ -47,7 +48,8 @@ impl<W> std::fmt::Debug for Runner<W> {
     }
 }
 
-/// Error returned when leadership is no longer guaranteed. The next leader resumes the recovery from its record.
+/// Error returned when leadership is no longer guaranteed. The next leader resumes the recovery from its MysqlFailover
+/// record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this process may no longer hold the Lease or the executor lease")]
 pub struct NotLeading;
@@ -73,12 +75,12 @@ impl<W: ClusterPorts> Runner<W> {
         Ok(runner)
     }
 
-    /// Returns the current in-memory state of the record.
+    /// Returns the current in-memory state of the recovery's MysqlFailover record.
     pub fn record(&self) -> &Recovery {
         self.machine.record()
     }
 
-    /// Blocks or allows the handover to a Job. See [`Machine::block_delegation`].
+    /// Blocks or allows the handover of the recovery to a Job. See [`Machine::block_handoff`].
     pub fn block_delegation(&mut self, barred: bool) {
         self.machine.block_handoff(barred);
     }
@@ -113,27 +115,28 @@ impl<W: ClusterPorts> Runner<W> {
         self.machine.may_be_handed_off()
     }
 
-    /// Returns whether the record was handed to a Job.
+    /// Returns whether the recovery was handed to a Job.
     pub fn is_delegated(&self) -> bool {
         self.machine.left()
     }
 
-    /// Returns whether the recovery could not begin because its record name or epoch was already taken.
+    /// Returns whether the recovery could not begin because its epoch or the name of its MysqlFailover record was
+    /// already taken.
     pub fn taken(&self) -> bool {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the API server forbade creating the record.
+    /// Returns whether the API server forbade creating the MysqlFailover record.
     pub fn forbidden(&self) -> bool {
         self.forbidden.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the state machine has finished and no effect is still running.
+    /// Returns whether the recovery state machine has finished and no server action or API call is still running.
     pub fn finished(&self) -> bool {
         self.machine.finished() && self.in_flight.is_empty()
     }
 
-    /// Passes a probe result to the state machine.
+    /// Passes a probe result to the recovery state machine.
     ///
     /// # Errors
     /// See [`Self::feed`].
@@ -143,7 +146,8 @@ impl<W: ClusterPorts> Runner<W> {
         self.feed(if old { Event::OldAnswers(seen) } else { Event::Looked(addr.clone(), seen) })
     }
 
-    /// Waits for the next running effect to complete. Never returns while no effect is running.
+    /// Waits for the recovery's next running server action or API call to complete. Never returns while none is
+    /// running.
     pub async fn next(&mut self) -> Event {
         match self.in_flight.next().await {
             Some(event) => event,
@@ -151,11 +155,11 @@ impl<W: ClusterPorts> Runner<W> {
         }
     }
 
-    /// Passes an event to the state machine, and starts the effects that it returns.
+    /// Passes an event to the recovery state machine, and starts the server actions and API calls that it asks for.
     ///
     /// # Errors
     /// [`NotLeading`] if this process may no longer execute the recovery. The event was not delivered, and the caller
-    /// must drop the runner.
+    /// must drop this `Runner`.
     pub fn feed(&mut self, event: Event) -> Result<(), NotLeading> {
         let now = self.world.now();
         let leader_until = self.world.leader_until().filter(|until| *until > now).ok_or(NotLeading)?;
@@ -179,8 +183,9 @@ impl<W: ClusterPorts> Runner<W> {
         Ok(())
     }
 
-    /// Starts one effect. `lease_left_ms` is the time for which leadership is still guaranteed. No statement is sent
-    /// to a server after that time, so a process that was paused cannot interfere with the next leader when it resumes.
+    /// Starts one server action or API call of the recovery. `lease_left_ms` is the time for which leadership is still
+    /// guaranteed. No statement is sent to a server after that time, so a process that was paused cannot interfere with
+    /// the next leader when it resumes.
     fn perform(&mut self, effect: Effect, lease_left_ms: u64) {
         let world = Arc::clone(&self.world);
         match effect {
@@ -240,8 +245,8 @@ impl<W: ClusterPorts> Runner<W> {
         self.in_flight.push(leave.boxed());
     }
 
-    /// Writes the record, with only one write in flight at a time. The next write includes any changes made in the
-    /// meantime.
+    /// Writes the MysqlFailover record, with only one write in flight at a time. The next write includes any changes
+    /// made in the meantime.
     fn save(&mut self) {
         self.save_again = self.saving;
         if self.saving {

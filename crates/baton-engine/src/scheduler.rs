@@ -23,7 +23,8 @@ const TICK_STEADY_MS: u64 = 250;
 /// Time between two reconcile passes of a healthy cluster, in milliseconds. Once it has elapsed, the pass runs right
 /// after a probe of the primary, or at the latest after twice this time.
 const STEADY_MS: u64 = 1000;
-/// Longest time for which the task may not run before its earlier probe results count as stale, in milliseconds.
+/// Longest time for which a cluster's task may not run before its earlier probe results count as stale, in
+/// milliseconds.
 pub(super) const GAP_MS: u64 = 1000;
 
 /// Time after which a server that has never responded counts as down, in milliseconds.
@@ -34,11 +35,11 @@ const DOWN_MS: u64 = 60_000;
 /// Scheduler that decides when a cluster gets its next reconcile pass.
 #[derive(Debug)]
 pub(super) struct PassScheduler {
-    /// Time at which the task last woke up.
+    /// Time at which the cluster's task last woke up.
     ran_at: Mono,
     /// Time of the last reconcile pass.
     passed_at: Mono,
-    /// Whether the cluster was in a steady state at the last pass.
+    /// Whether the cluster was in a steady state at the last reconcile pass.
     steady: bool,
     /// Whether the most recent probe result came from the primary.
     primary_probed_last: bool,
@@ -49,7 +50,7 @@ impl PassScheduler {
         Self { ran_at: now, passed_at: now, steady: false, primary_probed_last: false }
     }
 
-    /// Returns the longest time to wait for an input, in milliseconds.
+    /// Returns the longest time for which the cluster's task waits for an input, in milliseconds.
     pub(super) fn tick_ms(&self, recovering: bool) -> u64 {
         match (recovering, self.steady) {
             (true, _) => TICK_URGENT_MS,
@@ -58,7 +59,8 @@ impl PassScheduler {
         }
     }
 
-    /// Records that the task is running. Returns true if it was paused for so long that its probe results are stale.
+    /// Records that the cluster's task is running. Returns true if it was paused for so long that its probe results are
+    /// stale.
     pub(super) fn was_paused(&mut self, now: Mono) -> bool {
         let was_paused = now.since_ms(self.ran_at) > GAP_MS;
         self.ran_at = now;

@@ -113,7 +113,7 @@ pub(super) fn explain(view: &mut ClusterView, reasons: &BTreeMap<ServerAddr, Str
 }
 
 /// Returns the status message for an analysis. Evidence is included only if it is stable between probes. Other evidence
-/// appears only in a recovery's record.
+/// appears only in a MysqlFailover record.
 fn message(analysis: &Analysis) -> String {
     let about = analysis.code.description();
     if !has_stable_evidence(analysis) {

@@ -18,14 +18,14 @@ pub struct DiscoveredAccount {
 }
 
 impl DiscoveredAccount {
-    /// Records the result of a read. An account is remembered after it disappears from the server, because a promoted
-    /// replica drops its account just when the old primary needs it.
+    /// Records the result of reading the replication account. An account is remembered after it disappears from the
+    /// server, because a promoted replica drops its account just when the old primary needs it.
     pub fn note(&mut self, read: Option<Account>) {
         self.missing = read.is_none();
         self.account = read.map(Arc::new).or(self.account.take());
     }
 
-    /// Returns whether the server has been checked and no account was ever found.
+    /// Returns whether the server has been checked and no replication account was ever found.
     #[must_use]
     pub fn none(&self) -> bool {
         self.missing && self.account.is_none()
@@ -39,8 +39,8 @@ pub fn best<'a>(all: impl Iterator<Item = &'a DiscoveredAccount>) -> Option<Arc<
     known.min_by_key(|(missing, _)| *missing).map(|(_, account)| Arc::clone(account))
 }
 
-/// Reads the account of the server's only channel. Returns `None` if the server does not have exactly one channel, or
-/// if the account cannot be read.
+/// Reads the replication account of the server's only channel. Returns `None` if the server does not have exactly one
+/// channel, or if the account cannot be read.
 ///
 /// # Errors
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).

@@ -17,11 +17,11 @@ use super::{
 };
 use baton_core::model::{id::ServerAddr, observation::FailureKind};
 
-/// Pause between two commits.
+/// Pause between two commits of the write canary.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Timeout of a commit, in milliseconds. The session is abandoned after that.
+/// Timeout of a canary commit, in milliseconds. The session is abandoned after that.
 const COMMIT_MS: u64 = 600_000;
-/// Timeout of all other statements, in milliseconds.
+/// Timeout of the write canary's statements other than its commits, in milliseconds.
 const QUERY_MS: u64 = 2000;
 
 /// The write canary of one server. It runs until it is dropped.
@@ -34,7 +34,7 @@ pub struct Canary {
 }
 
 impl Canary {
-    /// Commits once a second, and reconnects after an error.
+    /// Commits the canary row once a second, and reconnects after an error.
     pub async fn run(self) {
         let known = ConnectionHints::default();
         loop {

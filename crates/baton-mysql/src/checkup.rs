@@ -20,7 +20,8 @@ pub struct Checkup {
     pub full: bool,
 }
 
-/// Runs the check. Anything that the account may not read is left unreported and is not an error.
+/// Checks the server's privileges, startup settings and disk errors. Anything that the account may not read is left
+/// unreported and is not an error.
 ///
 /// # Errors
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).

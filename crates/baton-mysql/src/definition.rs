@@ -30,12 +30,12 @@ const ID_FILTERS: [(FilterKind, &str); 3] = [
     (FilterKind::IgnoreDomainIds, "IGNORE_DOMAIN_IDS"),
 ];
 
-/// The account in `mysql.slave_master_info`.
+/// A channel's replication account in `mysql.slave_master_info`.
 #[derive(Debug, Clone)]
 pub(crate) struct StoredAccount {
-    /// Empty if the account was only given to `START REPLICA`.
+    /// The stored user name. Empty if the account was only given to `START REPLICA`.
     pub(crate) user: String,
-    /// `None` if Baton's connection is not encrypted.
+    /// The stored password. Baton reads it only on an encrypted connection, and it is `None` otherwise.
     pub(crate) password: Option<SecretString>,
 }
 
@@ -44,12 +44,12 @@ pub(crate) struct StoredAccount {
 pub(crate) struct Definition {
     pub(crate) name: String,
     pub(crate) source: Option<ServerAddr>,
-    /// The receiver is connected, which proves that the definition works.
+    /// Whether the receiver is connected, which proves that the channel definition works.
     pub(crate) connected: bool,
     pub(crate) auto_position: bool,
     /// The user that the receiver logs in as.
     pub(crate) user: String,
-    /// `None` if Baton cannot read the stored account.
+    /// The channel's account in `mysql.slave_master_info`, or `None` if Baton cannot read it.
     pub(crate) stored: Option<StoredAccount>,
     pub(crate) tls: ChannelTls,
     /// Options for the connection and for the applier's privileges.
@@ -61,7 +61,8 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
-    /// Reads a row of `SHOW REPLICA STATUS`, and the channel's rows among those of the configuration and of the stored accounts.
+    /// Parses a channel from its row of `SHOW REPLICA STATUS`. Its other options and its account come from its rows in
+    /// `configuration` (`performance_schema`) and `accounts` (`mysql.slave_master_info`).
     pub(crate) fn read(status: &Row, configuration: &[Row], accounts: &[Row]) -> Self {
         let row = Named(status);
         let name = name(status);
@@ -92,12 +93,12 @@ impl Definition {
         self.options.iter().any(|option| matches!(option, ChannelOption::PrivilegeChecksUser(..)))
     }
 
-    /// Whether the account is known to be missing from `mysql.slave_master_info`.
+    /// Whether the channel's replication account is known to be missing from `mysql.slave_master_info`.
     pub(crate) fn lacks_stored_account(&self) -> bool {
         self.stored.as_ref().is_some_and(|stored| stored.user.is_empty())
     }
 
-    /// The stored password, if there is one and Baton could read it.
+    /// The channel's stored replication password, if there is one and Baton could read it.
     pub(crate) fn password(&self) -> Option<&SecretString> {
         self.stored.as_ref().filter(|stored| !stored.user.is_empty())?.password.as_ref()
     }
@@ -146,7 +147,7 @@ pub(crate) fn tls(status: &Row) -> ChannelTls {
     }
 }
 
-/// The options in a row of `performance_schema` that differ from their defaults.
+/// The channel options in a row of `performance_schema` that differ from their defaults.
 fn options(configuration: &Row) -> Vec<ChannelOption> {
     let row = Named(configuration);
     let text = |column| row.text(&[column]).filter(|text| !text.is_empty());

@@ -20,7 +20,7 @@ use baton_core::model::id::{Epoch, ServerAddr};
 /// Pause after the first failed attempt. It doubles up to [`RETRY_MAX`].
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
-/// Budget of each statement.
+/// Timeout of each statement that creates the epoch table.
 const STATEMENT: Duration = Duration::from_secs(2);
 
 /// Creates the epoch table on a primary that lacks it, and retries until the table exists. It creates nothing on
@@ -72,7 +72,7 @@ async fn read_newest(addr: &ServerAddr, options: &Options, known: &ConnectionHin
     Ok(Epoch(newest.unwrap_or_default()))
 }
 
-/// Makes one attempt to create the table. Returns whether no further attempt is needed.
+/// Makes one attempt to create the epoch table. Returns whether no further attempt is needed.
 async fn create_table(addr: &ServerAddr, options: &Options, known: &ConnectionHints) -> Result<bool, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     if !session.version.has_super_read_only() {

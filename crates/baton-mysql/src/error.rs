@@ -55,7 +55,7 @@ impl SessionError {
     }
 
     /// Returns whether the statement reached the server after its deadline on the server's clock, and so had no effect
-    /// ([`dialect::in_time`]).
+    /// ([`dialect::deadline_guard`]).
     #[must_use]
     pub fn came_too_late(&self) -> bool {
         self.code == Some(dialect::TOO_LATE) && self.answered == 0
@@ -77,7 +77,7 @@ impl SessionError {
         self.message.strip_prefix(&code_prefix(code))
     }
 
-    /// Converts the error to the core's failure record.
+    /// Converts the error to a `Failure`, the form in which `baton_core` stores a failed probe.
     #[must_use]
     pub fn failure(&self, at: Mono) -> Failure {
         Failure { at, kind: self.kind, message: self.message.clone() }

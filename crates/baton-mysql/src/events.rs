@@ -13,10 +13,10 @@ use super::{
 };
 use baton_core::model::observation::EventName;
 
-/// Budget for listing the events, in milliseconds.
+/// Timeout for listing the scheduled events, in milliseconds.
 const LIST_MS: u64 = 1000;
 
-/// The events that the account can see.
+/// Lists the scheduled events that Baton's account can see.
 pub(super) async fn list(session: &mut Session) -> Result<Vec<Event>, SessionError> {
     let rows = session.optional_rows("the query on information_schema.EVENTS", sql::LIST, LIST_MS).await?;
     Ok(rows.iter().flatten().filter_map(event).collect())

@@ -64,7 +64,7 @@ struct Sessions {
     main: Option<MainSession>,
     /// Second session, for statements that can block. The commit of the epoch row waits for a semi-sync ACK, and a
     /// timeout there must not drop the session that holds the promotion lock. This session is also connected in
-    /// advance, as long as the watch keeps supplying new sessions.
+    /// advance, as long as the server's probe task (`Watch`) keeps supplying new sessions.
     writer: Option<Session>,
     known: ConnectionHints,
 }
@@ -81,9 +81,8 @@ struct MainSession {
 
 impl MainSession {
     /// Returns whether this session can be reused to take a new promotion lock. It must not have taken one before, and
-    /// the server must support tagging an existing session with an epoch ([`promotion::claimants`]).
-    ///
-    /// [`promotion::claimants`]: super::dialect::reign::claimants
+    /// the server must support tagging an existing session with an epoch
+    /// ([`crate::dialect::promotion::epoch_sessions`]).
     fn can_take_lock(&self) -> bool {
         self.lock.is_none() && self.session.version.has_replication_tables()
     }
@@ -103,8 +102,8 @@ struct Timing {
 }
 
 impl MysqlServers {
-    /// Creates an executor without sessions. A session is opened on first use or by [`MysqlServers::warm`], or is
-    /// supplied by the server's watch ([`MysqlServers::adopt`]).
+    /// Creates an action executor without sessions. A session is opened on first use or by [`MysqlServers::warm`], or
+    /// is supplied by the server's probe task ([`MysqlServers::adopt`]).
     #[must_use]
     pub fn new(options: watch::Receiver<Arc<Options>>, now: Arc<dyn Fn() -> Mono + Send + Sync>) -> Self {
         Self {
@@ -117,18 +116,19 @@ impl MysqlServers {
         }
     }
 
-    /// Makes the watches hold the servers' owner locks for the `MysqlCluster` with this UID.
+    /// Makes the servers' probe tasks hold the owner locks for the `MysqlCluster` with this UID.
     #[must_use]
     pub fn owned_by(self, uid: &str) -> Self {
         Self { owner: Some(uid.to_owned()), ..self }
     }
 
-    /// Takes the owner locks only while `may_lock` holds. A duplicate object that held one would block the real owner's failover.
+    /// Takes the owner locks only while `may_lock` returns true. A duplicate `MysqlCluster` that held one would block
+    /// the real owner's failover.
     pub fn locking_while(self, may_lock: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self { may_lock: Box::new(may_lock), ..self }
     }
 
-    /// Whether the owner lock of a server is to be held.
+    /// Returns whether this `MysqlCluster` should hold the server's owner lock now.
     pub(crate) fn wants_lock(&self, addr: &ServerAddr) -> bool {
         (self.may_lock)() && self.inventory().scope.locks(addr)
     }
@@ -153,7 +153,7 @@ impl MysqlServers {
         self.inventory().keep_only(keep);
     }
 
-    /// Stores the results of a watch's background checks. The probe that ends each action includes them, because a
+    /// Stores the results of a server's background checks. The probe that ends each action includes them, because a
     /// failover chooses the new primary from those probes.
     pub fn note(&self, addr: &ServerAddr, checks: CheckResults) {
         self.inventory().note(addr, checks);
@@ -172,8 +172,8 @@ impl MysqlServers {
     /// [`ActionError::Contact`] if the server cannot be reached.
     pub async fn warm(&self, addr: &ServerAddr, budget_ms: u64) -> Result<(), ActionError> {
         let slot = self.slot(addr);
-        // A locked slot is in use by an action, so it has a session. An existing session needs no check, because the
-        // watch replaces it periodically.
+        // If the mutex is locked, an action is running, so the server has a session. An existing session needs no
+        // check, because the server's probe task replaces it periodically.
         let connected = slot.try_lock().map_or(true, |slot| slot.main.is_some());
         if connected {
             return Ok(());
@@ -224,7 +224,7 @@ impl MysqlServers {
         }
     }
 
-    /// Runs the action once. The session is taken out of its slot while it is in use. If the action is interrupted, or
+    /// Runs the action once. The session is taken out of `slot` while it is in use. If the action is interrupted, or
     /// the caller drops the future, the session is dropped too. A later action therefore never gets a session with a
     /// response outstanding.
     async fn attempt(

@@ -5,10 +5,10 @@
 //!
 //! # Where to review fencing and promotion
 //!
-//! The statements are in `dialect/reign.rs`, `dialect/semi_sync.rs` and `dialect/change.rs`. The snapshots in
+//! The statements are in `dialect/promotion.rs`, `dialect/semi_sync.rs` and `dialect/change.rs`. The snapshots in
 //! `dialect/snapshots` show them for each server version. `docs/safety.md` ("Failing over") specifies their order.
 //!
-//! Fencing the old primary (`fence` in `execute/reign/fence.rs`):
+//! Fencing the old primary (`fence` in `execute/promotion/fence.rs`):
 //!
 //! 1. `SET GLOBAL offline_mode = ON`, then `KILL` for the clients that remain.
 //! 2. `SET GLOBAL rpl_semi_sync_source_enabled = OFF`.
@@ -17,7 +17,7 @@
 //! An unreachable primary is fenced through its semi-sync replicas. `STOP REPLICA IO_THREAD` on enough of them keeps it
 //! from confirming commits (`stop_receiver` in `execute/threads.rs`).
 //!
-//! Promoting the new primary (`execute/reign.rs`):
+//! Promoting the new primary (`execute/promotion.rs`):
 //!
 //! 1. `take_promotion_lock` runs `GET_LOCK('baton.claim', 1)` and stores a deadline in the session.
 //! 2. `write_epoch` runs `STOP REPLICA`, `INSERT INTO baton.epoch` and `RESET REPLICA ALL`.

@@ -23,12 +23,12 @@ pub struct Account {
 }
 
 impl Account {
-    /// Whether user and password are equal.
+    /// Returns whether both accounts have the same user and password.
     pub fn is(&self, other: &Self) -> bool {
         self.credentials() == other.credentials()
     }
 
-    /// User and password, for a statement.
+    /// Returns the user and the plaintext password, for use in an SQL statement.
     pub fn credentials(&self) -> (&str, &str) {
         (&self.user, self.password.expose_secret())
     }
@@ -141,7 +141,7 @@ pub struct Options {
 /// `discovery.networks` as it applies to host names. Discovery itself checks IP addresses. The default allows every address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Networks {
-    /// The allowed networks. Empty: any.
+    /// The networks that discovered host names may resolve to. An empty list allows any address.
     pub allowed: Vec<Network>,
     /// The hosts in the spec, which may resolve to any address.
     pub exempt_hosts: BTreeSet<String>,

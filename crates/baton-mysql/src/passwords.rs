@@ -12,10 +12,10 @@ use baton_core::{
     report::redact::{redact, reveals, unlike_user},
 };
 
-/// The error of a user's query whose result is not used.
+/// Error message for a user-defined query whose result contains a password.
 const WITHHELD: &str = "the query result was discarded because it contains a password";
 
-/// The accounts of the cluster's Secret.
+/// The accounts in the cluster's Secret, whose passwords are removed from errors and query results.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Passwords(Vec<Account>);
 
@@ -36,13 +36,13 @@ impl Passwords {
         reveals(text, self.accounts(channels).map(|(_, password)| password))
     }
 
-    /// The error without passwords in its message.
+    /// Removes the known passwords from an error's message.
     pub(super) fn redact(&self, mut error: SessionError) -> SessionError {
         error.message = redact(&error.message, self.accounts(&[]).filter_map(unlike_user));
         error
     }
 
-    /// The value of a user's query, or an error if it contains a password.
+    /// Returns the result of a user-defined query, or an error if it contains a password.
     pub(super) fn check(&self, value: Option<String>) -> Result<Option<String>, SessionError> {
         match value {
             Some(value) if self.reveals(&value, &[]) => Err(SessionError::new(FailureKind::Statement, WITHHELD)),
@@ -76,7 +76,8 @@ impl Passwords {
     }
 }
 
-/// Refuses a user's query that can read a stored password. Checking the result is not enough, because a query can encode it.
+/// Refuses a user-defined query that can read a stored password. Checking the result is not enough, because a query can
+/// encode it.
 pub(super) fn check_query(query: &str) -> Result<(), SessionError> {
     let text = query.to_ascii_lowercase().replace("count(*)", "");
     let words = || text.split(|c: char| !(c.is_ascii_alphabetic() || c == '_'));

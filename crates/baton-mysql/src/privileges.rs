@@ -68,8 +68,8 @@ pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
     missing
 }
 
-/// The privileges that moving scheduled events needs and `held` lacks. `visible`: the account sees the events, so it has `EVENT`
-/// on their schemas.
+/// Returns the privileges that moving scheduled events needs and `held` lacks. `visible` is true if the account sees
+/// the events, which means that it has `EVENT` on their schemas.
 pub(crate) fn missing_for_events(version: Version, held: &BTreeSet<String>, visible: bool) -> Vec<&'static str> {
     let keep_definer: &[&str] = match version.flavor {
         Flavor::MariaDb => &["SET USER", "BINLOG ADMIN"],

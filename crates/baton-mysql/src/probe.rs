@@ -51,7 +51,7 @@ pub struct CheckResults {
     pub checkup: Checkup,
     /// The replication account that was read from the server.
     pub account: account::DiscoveredAccount,
-    /// The server's configuration. `None` until the first survey.
+    /// The server's rarely changing configuration, or `None` until it has been read.
     pub survey: Option<Arc<Survey>>,
     /// Results of test logins to the server with the replication accounts.
     pub trials: Vec<LoginTest>,
@@ -59,7 +59,7 @@ pub struct CheckResults {
     pub other_owner: Option<u64>,
     /// Length of the server's host name.
     pub host_len: usize,
-    /// The name in the server's certificate, if it is a pod with a stable name.
+    /// The name in the server's certificate, if the server is a pod with a stable name.
     pub certificate_name: Option<String>,
     /// Whether the Secret has a replication account.
     pub secret_account: bool,
@@ -252,7 +252,8 @@ impl ProbeResult {
             .then(|| Commits { waiting: u32::try_from(waiting).unwrap_or(u32::MAX), binlog_writes: None })
     }
 
-    /// The registered replicas, if the connections come from `SHOW PROCESSLIST`. A client that registers no port is not a server.
+    /// Returns the replicas in `SHOW REPLICAS`, but only if the probe listed the connections with `SHOW PROCESSLIST`.
+    /// Clients that register port 0 are not servers and are omitted.
     fn registered(&self) -> Option<Vec<Downstream>> {
         let was_read = |part| self.results.iter().any(|(found, _)| *found == part);
         let replica = |row: Named<'_>| Downstream {
@@ -269,8 +270,8 @@ impl ProbeResult {
         })
     }
 
-    /// The replicas that the server lists, and the hosts of the other clients that read its binary log. `replica_hosts`: include
-    /// the replicas in `SHOW REPLICAS`.
+    /// Returns the replicas that the server lists, and the hosts of the other clients that read its binary log. If
+    /// `replica_hosts` is set, the replicas in `SHOW REPLICAS` are included.
     fn downstream(&self, replica_hosts: bool) -> (Vec<Downstream>, BTreeSet<String>) {
         let dump = |row: &Row| {
             let host = host_part(&Named(row).text(&["host"])?);
@@ -301,7 +302,7 @@ impl ProbeResult {
             server_id: None,
             uuid: None,
         });
-        // Some readers, such as canal, register as replicas.
+        // Some binlog readers, such as canal, register as replicas.
         let is_reader = |host: &Downstream| {
             readers.iter().any(|it| it.uuid.as_deref().unwrap_or_default() == host.uuid.as_deref().unwrap_or_default())
         };
@@ -410,7 +411,8 @@ fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().copied().map(str::to_owned).collect()
 }
 
-/// Parses one row of the query [`reign::holders`](super::dialect::reign::holders).
+/// Parses one row of the query [`holders`](crate::dialect::promotion::holders) into a session that would block setting
+/// `read_only`.
 pub(super) fn holder(row: &Row) -> Option<Holder> {
     let idle = Named(row).flag(&["idle"])?;
     parse_holder(row, if idle { HolderKind::Locks } else { HolderKind::Writes })

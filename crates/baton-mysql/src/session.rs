@@ -31,7 +31,8 @@ use baton_core::{
 
 /// Maximum packet size, in bytes.
 const PACKET_MAX: usize = 16 * 1024 * 1024;
-/// Longest row in the result of a user's query, in bytes. The driver refuses a longer one when it reads the packet header.
+/// Longest row in the result of a user-defined query, in bytes. The driver refuses a longer one when it reads the
+/// packet header.
 const USER_ROW_MAX: usize = 64 * 1024;
 /// Memory limit for the rows that one batch of Baton's own statements returns, in bytes.
 const RESULT_MAX: usize = 32 * 1024 * 1024;
@@ -54,7 +55,7 @@ const MARK_TTL: Duration = Duration::from_secs(15);
 /// Round-trip time above which the reference time is taken again. The delay between the server reading its clock and
 /// the response arriving shortens the deadlines of later statements.
 const MARK_RTT_MAX: Duration = Duration::from_millis(50);
-/// Maximum number of attempts to take the reference time.
+/// Maximum number of attempts to take the reference time on the server's clock.
 const MARK_TRIES: u32 = 3;
 
 /// Cache of what earlier connections found out about a server: its admin port and any TLS failure.
@@ -76,7 +77,7 @@ impl ConnectionHints {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The TLS error because of which new connections do not try TLS.
+    /// Returns the recent TLS handshake error that makes new connections skip TLS, if there is one.
     fn tls_error(&self) -> Option<String> {
         self.hints().tls_failure.clone().filter(|(since, _)| since.elapsed() < HINT_TTL).map(|(_, error)| error)
     }
@@ -124,7 +125,7 @@ impl Session {
         Self::open(addr, options, known, program, PACKET_MAX, budget_ms).await
     }
 
-    /// Connects for [`Session::user_query`], with the row limit of user queries.
+    /// Connects for [`Session::user_query`], with the row size limit of user-defined queries.
     pub(super) async fn connect_for_user_queries(
         addr: &ServerAddr,
         options: &Options,
@@ -474,7 +475,7 @@ fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The addresses of a host that `networks` allows. An IP address is returned as it is.
+/// Resolves a host to those of its IP addresses that `networks` allows. An IP address is returned as it is.
 async fn resolve(addr: &ServerAddr, networks: &Networks, limit: Duration) -> Result<Vec<IpAddr>, SessionError> {
     if let Ok(ip) = addr.host().parse() {
         return Ok(vec![ip]);

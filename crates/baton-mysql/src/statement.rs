@@ -46,7 +46,8 @@ fn cells(row: &Row) -> Vec<(String, Option<String>)> {
     columns.map(|(index, column)| (column.name_str().to_ascii_lowercase(), value(index))).collect()
 }
 
-/// Names the limit if a row exceeds [`PACKET_MAX`]. The driver does not export the type of this error.
+/// Converts a driver error, and names the size limit in its message if a row exceeds [`PACKET_MAX`]. The driver does
+/// not export the type of this error.
 fn row_error(error: Error) -> SessionError {
     if matches!(error, Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet") {
         let message = format!("a row is larger than the limit of {} MiB; select fewer columns", PACKET_MAX >> 20);

@@ -21,7 +21,7 @@ use baton_core::model::{
     version::Flavor,
 };
 
-/// Budget of each statement, in milliseconds.
+/// Timeout of each statement that reads the server's configuration, in milliseconds.
 const STATEMENT_MS: u64 = 1000;
 
 /// The configuration of one server.
@@ -37,7 +37,7 @@ pub struct Survey {
     pub(crate) events: Events,
     /// The global privileges of Baton's account.
     pub(crate) privileges: BTreeSet<String>,
-    /// Privileges that moving the server's events would need.
+    /// Privileges that Baton's account lacks for moving the server's scheduled events.
     pub(crate) missing_for_events: Vec<&'static str>,
     pub(crate) has_epoch_table: bool,
 }

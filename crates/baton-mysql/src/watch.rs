@@ -4,7 +4,7 @@
 //! On the primary, the pause between probes runs on the server (`DO SLEEP`). The client therefore always has a read
 //! pending, and notices a closed socket immediately. On replicas the operator sleeps instead, which keeps the session
 //! free for an urgent probe. Work that can be slow, such as testing new connections and running user-defined queries,
-//! uses separate connections (`side`).
+//! uses separate connections (modules `checker` and `surveyor`).
 
 mod checker;
 mod surveyor;
@@ -37,7 +37,7 @@ use baton_core::model::{
 
 /// Interval between full probes, which also read the values that change rarely.
 const FULL_PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest wait for the first survey of a server.
+/// Longest wait for the first read of a server's configuration (the survey).
 const FIRST_SURVEY: Duration = Duration::from_millis(500);
 /// Maximum pause between connection attempts, in milliseconds: during the first seconds of an outage, and overall.
 const RETRY_MS: (u64, u64) = (250, 2000);
@@ -73,7 +73,7 @@ pub struct Watch {
     pub pace: watch::Receiver<ProbeSchedule>,
     /// Channel for the probe results. It is bounded, so probing pauses while the receiver falls behind.
     pub looks: mpsc::Sender<(ServerAddr, ProbeResult)>,
-    /// Action executor that receives the watch's fresh connections, so that it always has a standby session.
+    /// Action executor that receives this task's fresh connections, so that it always has a standby session.
     pub servers: Option<Arc<MysqlServers>>,
     /// Monotonic clock.
     pub now: Arc<dyn Fn() -> Mono + Send + Sync>,
@@ -91,7 +91,7 @@ enum Ended {
     ChannelClosed,
 }
 
-/// State that the watch keeps across probes and connections.
+/// State that a server's probe task keeps across probes and connections.
 struct State {
     known: Arc<ConnectionHints>,
     cache: ProbeCache,
@@ -99,7 +99,7 @@ struct State {
     connected: watch::Sender<bool>,
     full_probe_at: Option<Instant>,
     failing: Option<(Instant, u32)>,
-    /// A probe has succeeded before.
+    /// Whether any probe of the server has succeeded.
     reached: bool,
 }
 
@@ -150,7 +150,7 @@ impl Watch {
         }
     }
 
-    /// Connects and probes until the connection fails, the options change or the watch has to end.
+    /// Connects and probes until the connection fails, the options change or the probe task has to end.
     async fn serve(&mut self, state: &mut State) -> Result<Ended, SessionError> {
         let options = self.options.borrow_and_update().clone();
         let mut session = self.reconnect(&options, state).await?;
@@ -213,7 +213,7 @@ impl Watch {
                 Ok(connected) => return connected,
                 Err(_) => {
                     let silent = SessionError::silent("the reconnection attempt", answer_ms).failure((self.now)());
-                    // If the receiver is gone, the next report notices it.
+                    // If the channel for probe results is closed, the next send notices it.
                     drop(self.report(Err(silent)).await);
                 }
             }
@@ -223,7 +223,8 @@ impl Watch {
 
     async fn connect(&self, options: &Options, state: &mut State) -> Result<Session, SessionError> {
         let budget_ms = options.connect_ms.max(self.pace.borrow().answer_ms);
-        // The connect future is large and rarely needed. Boxing it keeps it out of the memory of every watch.
+        // The connect future is large and rarely needed. Boxing it keeps it out of the memory of every server's probe
+        // task.
         let connected = Box::pin(Session::connect(&self.addr, options, &state.known, "baton/watch", budget_ms));
         let session = connected.await?;
         state.cache = ProbeCache::default();

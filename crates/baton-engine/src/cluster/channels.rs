@@ -21,7 +21,7 @@ pub struct Inputs {
     pub looks: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     /// The spec and persisted status of the cluster.
     pub desired: watch::Receiver<Desired>,
-    /// The cluster's recovery records and open requests.
+    /// The cluster's MysqlFailover records, and the user requests that are still open.
     pub history: watch::Receiver<History>,
     /// Requests for a copy of the cluster state.
     pub asks: mpsc::Receiver<StateRequest>,

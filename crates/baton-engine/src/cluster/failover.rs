@@ -26,8 +26,8 @@ use baton_core::{
 
 /// Backoff after an automatic failover that promoted no server, in milliseconds.
 const RETRY_MS: u64 = 30_000;
-/// Backoff after the API server forbade creating the record, in milliseconds. It is short because an API server that
-/// has just started may not have loaded its RBAC rules yet.
+/// Backoff after the API server forbade creating a MysqlFailover record, in milliseconds. It is short because an API
+/// server that has just started may not have loaded its RBAC rules yet.
 const FORBIDDEN_MS: u64 = 5000;
 
 /// State of the recoveries that change the primary: failovers, switchovers and reopenings.
@@ -44,10 +44,10 @@ pub(super) struct RecoveryState<W> {
     pub(super) missing: MissingRecord,
 }
 
-/// This process's part in a recovery.
+/// This process's part in a recovery: idle, acquiring its MysqlFailover record, or executing it.
 enum Execution<W> {
     Idle,
-    /// A read, takeover or recreation of a record began at the given time. No recovery starts meanwhile.
+    /// A read, takeover or recreation of a MysqlFailover record began at the given time. No recovery starts meanwhile.
     Claiming(Mono),
     Running(Box<Runner<W>>),
 }
@@ -84,13 +84,14 @@ impl<W> RecoveryState<W> {
         if let Execution::Running(runner) = &mut self.execution { Some(runner) } else { None }
     }
 
-    /// Notes that a record is being read, taken over or recreated. No recovery may be running.
+    /// Notes that a MysqlFailover record is being read, taken over or recreated. No recovery may be running.
     pub(super) fn begin_claim(&mut self, now: Mono) {
         debug_assert!(!self.is_running(), "a record is claimed while a recovery is running");
         self.execution = Execution::Claiming(now);
     }
 
-    /// Ends the claim, if there is one, and returns the time at which it began.
+    /// Notes that the read, takeover or recreation of a MysqlFailover record has ended. Returns the time at which it
+    /// began, if there was one.
     pub(super) fn end_claim(&mut self) -> Option<Mono> {
         let Execution::Claiming(since) = self.execution else { return None };
         self.execution = Execution::Idle;
@@ -155,7 +156,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Handles the result of taking over or recreating the record of an unfinished recovery.
+    /// Handles the result of taking over or recreating the MysqlFailover record of an unfinished recovery.
     pub(super) fn claim_finished(&mut self, now: Mono, result: Result<Box<Recovery>, JournalError>) {
         let since = self.recovery.end_claim().unwrap_or(now);
         match result {
@@ -167,8 +168,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Resumes a recovery whose record this process has taken over. If the record turns out to be finished, only
-    /// applies its outcome. `since` is the time at which the takeover began.
+    /// Resumes a recovery whose MysqlFailover record this process has taken over. If the record turns out to be
+    /// finished, only applies its outcome. `since` is the time at which the takeover began.
     pub(super) fn claimed(&mut self, since: Mono, record: Recovery) {
         if record.phase.finished() {
             self.other_recovery_ended();
@@ -195,7 +196,7 @@ impl<W: ClusterPorts> Cluster<W> {
         self.launch(machine);
     }
 
-    /// Advances the running recovery. Without one, the primary follows the replication topology.
+    /// Advances the running recovery. If none is running, updates the known primary from the replication topology.
     pub(super) fn advance_recovery(&mut self) {
         let Some(runner) = self.recovery.runner_mut() else {
             self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
@@ -278,12 +279,13 @@ impl<W: ClusterPorts> Cluster<W> {
         } else if left {
             // The recovery was handed to a Job and is still running.
         } else if record.phase == Phase::Pending {
-            // Creating the record or winning the epoch failed. No server was changed, and the next attempt completes
-            // the missing part.
+            // Creating the MysqlFailover record or winning the epoch failed. No server was changed, and the next
+            // attempt completes the missing part.
             self.recovery.not_before = now.plus_ms(GAP_MS);
             if runner.taken() {
                 self.recovery.conflicted_epoch = record.epoch;
-                // No watch has delivered the conflicting record yet. Read its outcome before starting another recovery.
+                // No watch has delivered the conflicting MysqlFailover record yet. Read its outcome before starting
+                // another recovery.
                 self.read_all_records(now, record.epoch);
             } else if runner.forbidden() {
                 self.forbidden(now, record);
@@ -295,8 +297,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Handles a record that the API server forbids creating, for example in a terminating namespace. A switchover is
-    /// refused. Any other recovery is retried after a backoff.
+    /// Handles a MysqlFailover record that the API server forbids creating, for example in a terminating namespace. A
+    /// switchover is refused. Any other recovery is retried after a backoff.
     fn forbidden(&mut self, now: Mono, record: Recovery) {
         let request = record.switchover.as_ref().and_then(|request| self.requests.take_by_uid(&request.uid));
         if let Some(request) = request {

@@ -1,5 +1,5 @@
-//! The task's recovery history. It merges the records from the API server with what this process has just done or
-//! learned.
+//! A cluster's recovery history. It merges the MysqlFailover records from the API server with what this process has
+//! just done or learned.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -22,17 +22,18 @@ use baton_core::{
     },
 };
 
-/// State of the reads that fill the history.
+/// State of the API reads that fill the recovery history.
 #[derive(Debug)]
 pub(super) struct Reads {
-    /// Time at which the records were last read.
+    /// Time at which the MysqlFailover records were last read.
     read_at: Mono,
-    /// Highest epoch for which all records were read because no watch had delivered that epoch's record.
+    /// Highest epoch for which all MysqlFailover records were read because no watch had delivered that epoch's record.
     fetched_epoch: Epoch,
     /// Time at which another process's recovery last ended. Probes that began earlier may show the state before that
     /// recovery.
     pub(super) settled_at: Mono,
-    /// Version of the record that is reserved for a Job, and the time at which this process first saw that version.
+    /// Version of the MysqlFailover record that is reserved for a Job, and the time at which this process first saw
+    /// that version.
     pub(super) hold_seen: Option<(String, Mono)>,
 }
 
@@ -86,8 +87,8 @@ impl<W: ClusterPorts> Cluster<W> {
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
     }
 
-    /// Checks whether the record of the current epoch is unknown because no watch has delivered it. That record may
-    /// impose a cooldown on the next failover, so this starts a read of all records, once per epoch.
+    /// Checks whether the MysqlFailover record of the current epoch is unknown because no watch has delivered it. That
+    /// record may impose a cooldown on the next failover, so this starts a read of all records, once per epoch.
     pub(super) fn read_if_epoch_unknown(&mut self, now: Mono) -> bool {
         let epoch = self.desired.epoch;
         let name = record_name(&self.key.name, epoch);
@@ -115,14 +116,16 @@ impl<W: ClusterPorts> Cluster<W> {
             if listed {
                 return Completion::Read(epoch, Ok(Box::new((read, None))));
             }
-            // Leadership may have ended during the read. A former leader must not take a record from the current one.
+            // Leadership may have ended during the read. A former leader must not take a MysqlFailover record from the
+            // current one.
             if world.leader_until().is_none_or(|until| until <= world.now()) {
                 return Completion::Read(
                     epoch,
                     Err(JournalError::Unavailable("this operator replica may no longer hold the Lease".to_owned())),
                 );
             }
-            // The list may be stale, so take over the record by name. This fails if the record does not exist.
+            // The list may be stale, so take over the MysqlFailover record by name. This fails if the record does not
+            // exist.
             let found = world.claim(&name, &executor, None).await.ok();
             Completion::Read(epoch, Ok(Box::new((read, found))))
         };
@@ -164,7 +167,7 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     /// Adds a recovery that promoted a server to the local history. The watch may take a long time to deliver its
-    /// record.
+    /// MysqlFailover record.
     pub(super) fn remember(&mut self, record: Recovery) {
         self.history.past.retain(|past| past.name != record.record);
         self.history.past.push(past(&record));

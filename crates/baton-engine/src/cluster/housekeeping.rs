@@ -1,5 +1,5 @@
-//! Execution of actions outside a recovery: housekeeping, replica repairs and the actions of maintenance tasks. Each
-//! server runs one action at a time, followed by a backoff.
+//! Execution of actions outside a recovery: housekeeping, replica repairs and the actions of replica relocations and
+//! `MysqlOperation`s. Each server runs one action at a time, followed by a backoff.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -37,7 +37,8 @@ const LOAD_RETRY_MS: u64 = 60_000;
 const CONNECTIONS_MS: u64 = 5000;
 /// Time that waiting client commits get to receive their semi-sync ACK after Baton's empty commit, in milliseconds.
 const COMMIT_MS: u64 = 2000;
-/// Backoff for moving feeds and scheduled events, in milliseconds. The status of events is read only every few seconds.
+/// Backoff for moving scheduled events and feeds (replication channels from outside the cluster), in milliseconds. The
+/// status of events is read only every few seconds.
 const WORKLOAD_MS: u64 = 5000;
 /// Maximum total by which this process raises `max_connections` on one primary.
 const CONNECTIONS_ADDED_MAX: u32 = 60;
@@ -67,7 +68,8 @@ pub(super) struct Backoff {
     failed_ms: u64,
     /// Name of the action.
     action: &'static str,
-    /// Time for which only this action is not repeated: after success, and after failure.
+    /// Time for which this action is not repeated on the server, after success and after failure. Other actions may run
+    /// meanwhile.
     repeat_ms: (u64, u64),
 }
 
@@ -81,7 +83,8 @@ impl Backoff {
             Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
             Action::AllowConnections { .. } => (CONNECTIONS_MS, ACTION_RETRY_MS),
             Action::EmptyCommit => (COMMIT_MS, ACTION_RETRY_MS),
-            // These actions have their own backoff. Their failure must not delay other actions on the server.
+            // Actions on feeds and scheduled events have their own backoff. Their failure must not delay other actions
+            // on the server.
             _ if moves_workload(action) => (0, 0),
             _ => (0, ACTION_RETRY_MS),
         };
@@ -112,7 +115,7 @@ fn acknowledges(action: &Action) -> bool {
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Starts the actions that can start now. The next reconcile pass plans the others again.
+    /// Starts the housekeeping actions that can start now. The next reconcile pass plans the others again.
     pub(super) fn start_housekeeping(&mut self, now: Mono, until: Mono, duties: Vec<PlannedAction>) {
         self.actions.backoff.retain(|_, until| *until > now);
         for duty in duties {

@@ -1,8 +1,8 @@
 //! Handover of recoveries between the leader and a Job, in both directions.
 //!
-//! The leader considers a Job alive while it sees the record change, measured on the leader's own clock. It takes over
-//! by compare-and-swap on the exact version that stayed unchanged, so a Job that renewed its executor lease in the
-//! meantime keeps it.
+//! The leader considers a Job alive while it sees the MysqlFailover record change, measured on the leader's own clock.
+//! It takes over by compare-and-swap on the exact version that stayed unchanged, so a Job that renewed its executor
+//! lease in the meantime keeps it.
 
 use std::sync::Arc;
 
@@ -25,19 +25,19 @@ use baton_core::{
 /// Message for a recovery that is configured to run in a Job but cannot.
 const NO_JOBS: &str = "the operator cannot create Jobs because --job-image is not set (chart value jobs.enabled)";
 
-/// Value of [`JobReservation::version`] for a record that was deleted.
+/// Value of [`JobReservation::version`] for a MysqlFailover record that was deleted.
 const DELETED: &str = "gone";
-/// Time for which the leader waits for a Job whose record it cannot see, in milliseconds. The Job may still hold the
-/// executor lease.
+/// Time for which the leader waits for a Job whose MysqlFailover record it cannot see, in milliseconds. The Job may
+/// still hold the executor lease.
 const MISSING_RECORD_MS: u64 = 10_000;
 
-/// Placeholder epoch for a read of all records that follows a failed takeover, and does not search for a specific
-/// epoch.
+/// Placeholder epoch for a read of all MysqlFailover records that follows a failed takeover, and does not search for a
+/// specific epoch.
 pub(super) const AFTER_FAILED_TAKEOVER: Epoch = Epoch(0);
 
 impl<W: ClusterPorts> Cluster<W> {
     /// Assigns a Job to the new recovery in `machine`, and decides when to hand it over. `request` is the UID of the
-    /// user's request, or empty.
+    /// user's failover request, or empty.
     pub(super) fn assign_job(&self, machine: &mut Machine, request: &str) {
         let cause = &machine.record().cause;
         if cause.reopens() || cause.is_switchover() {
@@ -56,8 +56,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Plans the handover for a recovery that a previous leader started. The Job that its record names may still be
-    /// usable.
+    /// Plans the handover to a Job for a recovery that a previous leader started. The Job that its MysqlFailover record
+    /// names may still be usable.
     pub(super) fn reassign_job(&self, machine: &mut Machine) {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
         let jobs = self.world.job_for(&machine.record().record, "").is_some();
@@ -68,8 +68,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Returns the unfinished recovery and its Job reservation if `read` omits the record but it must still count as
-    /// running. The watch may be lagging or dead.
+    /// Returns the unfinished recovery and its Job reservation if `read` omits its MysqlFailover record but it must
+    /// still count as running. The watch may be lagging or dead.
     ///
     /// The leader fetches the record by name before it treats it as deleted. A standby keeps only a record that is
     /// reserved for a Job.
@@ -79,8 +79,8 @@ impl<W: ClusterPorts> Cluster<W> {
         stays.then(|| (record.clone(), hold.clone()))
     }
 
-    /// Handles the read of all records that follows a failed takeover of the unfinished recovery. If the record exists,
-    /// the takeover is retried after a pause.
+    /// Handles the read of all MysqlFailover records that follows a failed takeover of the unfinished recovery. If the
+    /// record exists, the takeover is retried after a pause.
     ///
     /// If the record was deleted while a Job had it, the leader waits first. The Job notices the deletion only when it
     /// next tries to renew its executor lease.
@@ -114,14 +114,14 @@ impl<W: ClusterPorts> Cluster<W> {
         self.history.hold = None;
     }
 
-    /// Returns the name of the recovery that is reserved for a Job, as long as its record is visible.
+    /// Returns the name of the recovery that is reserved for a Job, as long as its MysqlFailover record is visible.
     pub(super) fn recovery_held_by_job(&self) -> Option<String> {
         let held = self.history.hold.as_ref().is_some_and(|hold| hold.version != DELETED);
         self.history.unfinished.clone().filter(|record| held && is_listed(record, &self.history))
     }
 
-    /// Restarts the takeover timer if the version of the record that is reserved for a Job has changed. Called after
-    /// records are read.
+    /// Restarts the takeover timer if the version of the MysqlFailover record that is reserved for a Job has changed.
+    /// Called after records are read.
     pub(super) fn track_hold(&mut self, now: Mono) {
         let version = self.history.hold.as_ref().map(|hold| &hold.version);
         if self.reads.hold_seen.as_ref().map(|(version, _)| version) != version {
@@ -147,7 +147,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 Ok(recovery) => return Completion::Claim(Ok(Box::new(recovery))),
                 Err(error) => error,
             };
-            // The record may have been deleted, or changed because its Job renewed the executor lease.
+            // The MysqlFailover record may have been deleted, or changed because its Job renewed the executor lease.
             match world.history().await {
                 Ok(read) if matches!(error, JournalError::Lost(_)) || is_listed(&record, &read) => {
                     tracing::warn!(
@@ -169,8 +169,8 @@ impl<W: ClusterPorts> Cluster<W> {
         held.is_some_and(|(_, since)| executor_lease::overdue(hold, *since, now))
     }
 
-    /// Notes that the recovery was handed to its Job. Until a read shows the record's new version, the leader waits
-    /// `MISSING_RECORD_MS` before taking it back.
+    /// Notes that the recovery was handed to its Job. Until a read shows the MysqlFailover record's new version, the
+    /// leader waits `MISSING_RECORD_MS` before taking it back.
     pub(super) fn delegated_to_job(&mut self, record: &Recovery) {
         let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
         tracing::info!(cluster = %self.key, recovery = record.record, job = name, "delegated the recovery to a Job");

@@ -12,12 +12,12 @@ const PERMIT_MAX_MS: u64 = 3000;
 /// State of a cluster in the queue for recovery permits.
 #[derive(Debug, Default)]
 pub(super) enum PermitState {
-    /// The cluster needs no permit.
+    /// The cluster needs no recovery permit.
     #[default]
     NotNeeded,
-    /// The cluster is waiting for a permit.
+    /// The cluster is waiting for a recovery permit.
     Waiting,
-    /// The cluster has held a permit since the given time.
+    /// The cluster has held a recovery permit since the given time.
     Held(#[expect(dead_code, reason = "dropped when it is over")] RecoveryPermit, Mono),
 }
 

@@ -20,21 +20,23 @@ use baton_core::model::{
     time::Mono,
 };
 
-/// The parts in which the kinds of maintenance task differ.
+/// Behavior that differs between the kinds of maintenance task: replica relocations and `MysqlOperation`s.
 pub(super) trait MaintenanceTask: Sized {
-    /// Time for which a failed write of the outcome is retried, in milliseconds.
+    /// Time for which a failed write of a maintenance task's outcome is retried, in milliseconds.
     const OUTCOME_RETRY_MS: u64;
 
-    /// Returns the cluster's driver for this kind of task.
+    /// Returns the cluster's driver for this kind of maintenance task.
     fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self>;
 
-    /// Returns a future that persists the task's current state. Its result must reach [`Driver::persisted`].
+    /// Returns a future that persists the maintenance task's current state. Its result must reach
+    /// [`Driver::persisted`].
     fn persist<W: ClusterPorts>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion>;
 
-    /// Returns the write that must precede the `planned` actions, if any. That is the outcome if the task has finished.
+    /// Returns the status write that must precede the `planned` actions, if any. That is the outcome if the maintenance
+    /// task has finished.
     fn required_write(&self, planned: &[PlannedAction]) -> Option<Write>;
 
-    /// Notes that the start is persisted, so that actions may run.
+    /// Notes that the start of the maintenance task is persisted, so that its actions may run.
     fn start_persisted(&mut self, now: Mono);
 
     fn action_started(&mut self, now: Mono, server: &ServerAddr, action: Action);
@@ -42,24 +44,25 @@ pub(super) trait MaintenanceTask: Sized {
     fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>);
 }
 
-/// The part of a task that a write persists.
+/// The event of a maintenance task that a status write persists: its start or its outcome.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Write {
     Start,
     Outcome,
 }
 
-/// Stage of the current task.
+/// Stage of the current maintenance task.
 #[derive(Debug)]
 pub(super) enum Stage<T> {
     Idle,
-    /// A task that another process started is being taken over.
+    /// A maintenance task that another process started is being taken over.
     Claiming,
-    /// The start is being persisted.
+    /// The start of the maintenance task is being persisted.
     Starting(Box<T>),
-    /// The task is planning and running its actions.
+    /// The maintenance task is planning and running its actions.
     Running(Box<T>),
-    /// The outcome is being persisted. `since` is the time of the first attempt. `retry_at` is set after a failed one.
+    /// The maintenance task's outcome is being persisted. `since` is the time of the first attempt. `retry_at` is set
+    /// after a failed one.
     Finishing {
         task: Box<T>,
         since: Mono,
@@ -67,19 +70,19 @@ pub(super) enum Stage<T> {
     },
 }
 
-/// A task that has left the driver.
+/// A maintenance task that has ended or failed to start.
 pub(super) enum Exit<T> {
-    /// The start could not be persisted.
+    /// The start of the maintenance task could not be persisted.
     NotStarted(Box<T>, JournalError),
-    /// The outcome was persisted, or the write is no longer retried.
+    /// The maintenance task's outcome was persisted, or the write is no longer retried.
     Finished(Box<T>),
 }
 
-/// State of the tasks of one kind. They run one at a time.
+/// State of the maintenance tasks of one kind. They run one at a time.
 #[derive(Debug)]
 pub(super) struct Driver<T> {
     pub(super) stage: Stage<T>,
-    /// Earliest time at which the next task may start.
+    /// Earliest time at which the next maintenance task may start.
     not_before: Mono,
 }
 
@@ -98,20 +101,20 @@ impl<T: MaintenanceTask> Driver<T> {
         self.is_idle() && now >= self.not_before
     }
 
-    /// Delays the next task after one failed to start.
+    /// Delays the next maintenance task after one failed to start.
     pub(super) fn back_off(&mut self, now: Mono) {
         self.not_before = now.plus_ms(GAP_MS);
     }
 
-    /// Passes the result of an action on a server to the running task.
+    /// Passes the result of an action on a server to the running maintenance task.
     pub(super) fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         if let Stage::Running(task) = &mut self.stage {
             task.action_finished(now, server, error);
         }
     }
 
-    /// Handles the result of a write, and returns the task if it leaves the driver. A result that does not match the
-    /// stage belongs to a task that was dropped, and is ignored.
+    /// Handles the result of a status write, and returns the maintenance task if it has ended or failed to start. A
+    /// result that does not match the stage belongs to a task that was dropped, and is ignored.
     pub(super) fn persisted(&mut self, now: Mono, write: Write, result: Result<(), JournalError>) -> Option<Exit<T>> {
         self.stage = match (self.take(), write, result) {
             (Stage::Starting(mut task), Write::Start, Ok(())) => {
@@ -136,8 +139,8 @@ impl<T: MaintenanceTask> Driver<T> {
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Advances the current task, whose next actions `plan` returns. A running task pauses unless `may_act` is set. A
-    /// failed write of the outcome is retried regardless, because it changes no server.
+    /// Advances the current maintenance task, whose next actions `plan` returns. A running task pauses unless `may_act`
+    /// is set. A failed write of the outcome is retried regardless, because it changes no server.
     pub(super) fn advance_task<T: MaintenanceTask>(
         &mut self,
         now: Mono,
@@ -162,7 +165,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Starts those `planned` actions whose server is free. The task plans the others again in the next pass.
+    /// Starts those `planned` actions whose server is free. The maintenance task plans the others again in the next
+    /// reconcile pass.
     pub(super) fn start_planned(
         &mut self,
         now: Mono,
@@ -183,7 +187,7 @@ impl<W: ClusterPorts> Cluster<W> {
         T::driver(self).stage = Stage::Starting(task);
     }
 
-    /// Persists the outcome of a task. `since` is the time of the first attempt.
+    /// Persists the outcome of a maintenance task. `since` is the time of the first attempt.
     pub(super) fn persist_outcome<T: MaintenanceTask>(&mut self, task: Box<T>, since: Mono) {
         self.background.push(task.persist(Write::Outcome, Arc::clone(&self.world)));
         T::driver(self).stage = Stage::Finishing { task, since, retry_at: None };

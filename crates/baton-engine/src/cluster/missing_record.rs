@@ -1,4 +1,5 @@
-//! Handling of an unfinished recovery whose record is missing, because a watch lags or the record was deleted.
+//! Handling of an unfinished recovery whose MysqlFailover record is missing, because a watch lags or the record was
+//! deleted.
 //!
 //! Without the record, only this process knows which receivers the recovery stopped. While they are stopped, the
 //! replicas cannot show whether the primary is dead. Likewise, only this process knows which server was chosen and may
@@ -23,10 +24,10 @@ use baton_core::{
     },
 };
 
-/// In-memory state of an unfinished recovery whose record may be missing.
+/// In-memory state of an unfinished recovery whose MysqlFailover record may be missing.
 #[derive(Debug, Default)]
 pub(super) struct MissingRecord {
-    /// Time since which the record has been missing from all reads.
+    /// Time since which the MysqlFailover record has been missing from all reads.
     pub(super) since: Option<Mono>,
     /// Progress of this process when it stopped executing the recovery. The value survives a late Lease renewal,
     /// because no other process has it. It cannot outlive leadership, because this task ends when the Lease is lost.
@@ -34,8 +35,8 @@ pub(super) struct MissingRecord {
 }
 
 impl MissingRecord {
-    /// Checks whether this process was executing that recovery itself. If so, no Job held it, even if a lagging watch
-    /// shows one.
+    /// Checks whether this process was executing the recovery named `record` itself. If so, no Job held it, even if a
+    /// lagging watch shows one.
     pub(super) fn was_own(&self, record: &str) -> bool {
         self.interrupted.as_ref().is_some_and(|interrupted| interrupted.record == record && !interrupted.to_job)
     }
@@ -47,15 +48,15 @@ pub(super) struct Interrupted {
     record: String,
     epoch: Epoch,
     stopped: Vec<ServerAddr>,
-    /// Whether the record was being handed to a Job, which may have taken the executor lease.
+    /// Whether the recovery was being handed to a Job, which may have taken the executor lease.
     to_job: bool,
-    /// The record, if the recovery had gone too far to be started over.
+    /// The content of the MysqlFailover record, if the recovery had gone too far to be started over.
     halfway: Option<Box<Recovery>>,
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Remembers the progress of a recovery that this process has stopped executing. The record is later fetched by
-    /// name to learn whether another process executes it.
+    /// Remembers the progress of a recovery that this process has stopped executing. Its MysqlFailover record is later
+    /// fetched by name to learn whether another process executes it.
     pub(super) fn remember_interrupted(&mut self, runner: &Runner<W>) {
         let (stopped, record) = (runner.left_stopped(), runner.record());
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
@@ -67,8 +68,9 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Recreates the deleted record of a recovery that this process had partly executed, and resumes it. Does nothing
-    /// if `read` shows that another recovery has started since. Returns whether the record is being recreated.
+    /// Recreates the deleted MysqlFailover record of a recovery that this process had partly executed, and resumes it.
+    /// Does nothing if `read` shows that another recovery has started since. Returns whether the record is being
+    /// recreated.
     pub(super) fn recreate_record(&mut self, now: Mono, record: &str, read: &History) -> bool {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
         let leads = self.world.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();

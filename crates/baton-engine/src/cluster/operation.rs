@@ -22,7 +22,7 @@ use baton_core::{
 };
 
 impl MaintenanceTask for OperationRun {
-    /// There is no limit. No other operation can start until the outcome is persisted.
+    /// Writing the outcome is retried without limit, because no other `MysqlOperation` can start until it is persisted.
     const OUTCOME_RETRY_MS: u64 = u64::MAX;
 
     fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self> {
@@ -51,13 +51,13 @@ impl MaintenanceTask for OperationRun {
     }
 }
 
-/// In-memory state of a cluster's operations. An operation and a move of a switchover's target never run at the same
-/// time.
+/// In-memory state of a cluster's `MysqlOperation`s. An operation and a move of a switchover's target never run at the
+/// same time.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     driver: Driver<OperationRun>,
     pub(super) target_moves: TargetMoves,
-    /// UIDs of the operations that this process finished, kept until reads no longer list them as open.
+    /// UIDs of the `MysqlOperation`s that this process finished, kept until reads no longer list them as open.
     ended: BTreeSet<String>,
 }
 
@@ -66,7 +66,7 @@ impl Operations {
         self.driver.is_idle() && !self.target_moves.is_running()
     }
 
-    /// Returns the name of the operation that may be partly done.
+    /// Returns the name of the `MysqlOperation` that may be partly done.
     pub(super) fn partly_done(&self) -> Option<String> {
         match &self.driver.stage {
             Stage::Starting(task) => Some(task.report().name),
@@ -75,7 +75,7 @@ impl Operations {
         }
     }
 
-    /// Returns the primary that the current operation asks to make writable.
+    /// Returns the primary that the current `MysqlOperation` asks to make writable.
     pub(super) fn primary_to_reopen(&self, now: Mono) -> Option<&ServerAddr> {
         match &self.driver.stage {
             Stage::Running(task) => task.opens(now),
@@ -83,12 +83,12 @@ impl Operations {
         }
     }
 
-    /// Drops the current operation, because this process is no longer the leader.
+    /// Drops the current `MysqlOperation`, because this process is no longer the leader.
     pub(super) fn abandon(&mut self) {
         (self.driver.stage, self.target_moves) = (Stage::Idle, TargetMoves::default());
     }
 
-    /// Passes the result of an action on a server to the current operation.
+    /// Passes the result of an action on a server to the current `MysqlOperation`.
     pub(super) fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         self.driver.action_finished(now, server, error);
         self.target_moves.action_finished(now, server, error);
@@ -96,8 +96,8 @@ impl Operations {
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Advances the current operation, or starts the oldest open one. Moving a switchover's target comes before a new
-    /// operation. `free` is true if no more urgent work is pending.
+    /// Advances the current `MysqlOperation`, or starts the oldest open one. Moving a switchover's target comes before
+    /// a new operation. `free` is true if no more urgent work is pending.
     pub(super) fn operate(&mut self, now: Mono, until: Mono, free: bool) {
         self.refuse_expired_switchover(now);
         if self.operations.target_moves.is_running() {
@@ -110,7 +110,7 @@ impl<W: ClusterPorts> Cluster<W> {
             let ended = &self.operations.ended;
             let open = self.history.operations.iter().flatten().find(|operation| !ended.contains(&operation.uid));
             if let Some(operation) = open.cloned() {
-                // The start is persisted only once the operation has an action to run.
+                // The start is persisted only once the `MysqlOperation` has an action to run.
                 self.operations.driver.stage = Stage::Running(Box::new(OperationRun::new(operation, now)));
             }
         }
@@ -122,10 +122,11 @@ impl<W: ClusterPorts> Cluster<W> {
         task.pass(&self.snapshot, &topology, &self.desired.policy, self.history.last.as_ref())
     }
 
-    /// Handles the result of writing an operation's progress to its status.
+    /// Handles the result of writing a `MysqlOperation`'s progress to its status.
     pub(super) fn operation_persisted(&mut self, now: Mono, result: Result<(), JournalError>) {
         let driver = &mut self.operations.driver;
-        // The start and the outcome are the same kind of write, so the result applies to the current stage.
+        // The start and the outcome of an operation are the same kind of status write, so the current stage shows which
+        // one finished.
         let write = if matches!(driver.stage, Stage::Starting(_)) { Write::Start } else { Write::Outcome };
         match driver.persisted(now, write, result) {
             Some(Exit::NotStarted(task, error)) => {
@@ -155,7 +156,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Forgets finished operations that the latest read no longer lists as open.
+    /// Forgets finished `MysqlOperation`s that the latest read no longer lists as open.
     pub(super) fn forget_operations(&mut self) {
         let read = || self.history.operations.iter().flatten();
         self.operations.ended.retain(|uid| read().any(|operation| operation.uid == *uid));

@@ -13,8 +13,8 @@ use crate::{
 /// Minimum time between two publications of unchanged cluster state, in milliseconds. It is slightly shorter than the
 /// one second between the reconcile passes of a healthy cluster.
 const PUBLISHED_MS: u64 = 900;
-/// Minimum time between two publications during a recovery, in milliseconds. Copying the state delays the recovery's
-/// steps.
+/// Minimum time between two publications of the cluster state during a recovery, in milliseconds. Copying the state
+/// delays the recovery's steps.
 const RECOVERING_MS: u64 = 100;
 
 impl<W: ClusterPorts> Cluster<W> {

@@ -1,5 +1,5 @@
-//! Relocation of the replicas of a failed intermediate primary. One relocation runs at a time: it creates a record,
-//! moves the replicas, and writes the outcome.
+//! Relocation of the replicas of a failed intermediate primary. One relocation runs at a time: it creates a
+//! MysqlFailover record, moves the replicas, and writes the outcome.
 //!
 //! A relocation pauses for any work that concerns the primary, and then continues from the current state of the
 //! servers.
@@ -35,7 +35,8 @@ use baton_core::{
 };
 
 impl MaintenanceTask for RelocationRun {
-    /// After this time, the next process that reads the record finishes it.
+    /// If the outcome is not persisted within this time, the next process that reads the relocation's MysqlFailover
+    /// record finishes it.
     const OUTCOME_RETRY_MS: u64 = 30_000;
 
     fn driver<W>(cluster: &mut Cluster<W>) -> &mut Driver<Self> {
@@ -71,13 +72,14 @@ impl MaintenanceTask for RelocationRun {
     }
 }
 
-/// In-memory state of a cluster's relocations.
+/// In-memory state of a cluster's replica relocations.
 #[derive(Debug, Default)]
 pub(super) struct Relocations {
     pub(super) driver: Driver<RelocationRun>,
-    /// The last relocation that this process finished, and when. It is used until a read shows the record as finished.
+    /// The last relocation that this process finished, and when. It is used until a read shows its MysqlFailover record
+    /// as finished.
     ended: Option<(Earlier, Mono)>,
-    /// Highest record number that was found taken. The next relocation uses a higher one.
+    /// Highest number in the name of a relocation record that was found taken. The next relocation uses a higher one.
     conflicted_number: u64,
 }
 
@@ -180,7 +182,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Handles the result of a write to a relocation's record.
+    /// Handles the result of a write to a relocation's MysqlFailover record.
     pub(super) fn relocation_persisted(&mut self, now: Mono, write: Write, result: Result<(), JournalError>) {
         match self.relocations.driver.persisted(now, write, result) {
             Some(Exit::NotStarted(mut relocation, JournalError::Vetoed(reason))) => {

@@ -16,14 +16,14 @@ use baton_core::{
 };
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Returns the next request to answer, and its age in milliseconds. A switchover is withheld while a server is
-    /// being moved for a switchover, or while an operation is partly done.
+    /// Returns the next failover or switchover request to answer, and its age in milliseconds. A switchover is withheld
+    /// while a server is being moved for a switchover, or while a `MysqlOperation` is partly done.
     pub(super) fn next_request(&self, now: Mono) -> Option<(&Request, u64)> {
         let busy = || self.operations.target_moves.is_running() || self.operations.partly_done().is_some();
         self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
-    /// Refuses a switchover whose deadline has passed while it waited for a partly done operation.
+    /// Refuses a switchover whose deadline has passed while it waited for a partly done `MysqlOperation`.
     pub(super) fn refuse_expired_switchover(&mut self, now: Mono) {
         let Some(operation) = self.operations.partly_done() else { return };
         let first = self.requests.first(now).and_then(|(request, open_ms)| Some((request.switchover?, open_ms)));
@@ -66,7 +66,7 @@ impl<W: ClusterPorts> Cluster<W> {
         self.launch(machine);
     }
 
-    /// Refuses the next request and writes the reason to its status.
+    /// Refuses the next failover or switchover request and writes the reason to its status.
     fn refuse(&mut self, now: Mono, reason: String) {
         if let Some(request) = self.requests.take(now) {
             self.refuse_taken(request, reason);
@@ -78,8 +78,8 @@ impl<W: ClusterPorts> Cluster<W> {
         let refuse = async move {
             let result = match request.switchover {
                 Some(_) => {
-                    // Report the request's own failed check only if that is the reason. An invalid request can also be
-                    // refused because other work is in progress.
+                    // Report the switchover request's own failed check only if that is the reason. An invalid request
+                    // can also be refused because other work is in progress.
                     let own = request.problem.as_ref().filter(|(_, problem)| *problem == reason);
                     let check = own.map_or(switchover::IDLE, |(check, _)| *check);
                     world.checked(&request, Checked::refused(check, &reason)).await.map(drop)
@@ -187,9 +187,9 @@ impl<W: ClusterPorts> Cluster<W> {
         // Check again. The cluster may have changed while the checks were persisted, for example by another switchover.
         let rechecked = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
         if busy || partly_done || rechecked.as_ref().and_then(Checked::servers) != Some((from, to)) {
-            // Requeue the request, so that it is checked again and refused with the reason. Pin it to this primary,
-            // because it was not meant for a later one. Extend its deadline, because the hooks may have used up all its
-            // time.
+            // Requeue the switchover request, so that it is checked again and refused with the reason. Pin it to this
+            // primary, because it was not meant for a later one. Extend its deadline, because the hooks may have used
+            // up all its time.
             self.requests.pin_to_primary(&request.uid, from);
             self.requests.extend_deadline(&request.uid, now);
             self.requests.retry_later(&request.uid, now);
@@ -211,17 +211,18 @@ impl<W: ClusterPorts> Cluster<W> {
         self.launch(machine);
     }
 
-    /// Refuses the next request while a recovery is running, because only one recovery may run at a time.
+    /// Refuses the next failover or switchover request while a recovery is running, because only one recovery may run
+    /// at a time.
     pub(super) fn refuse_during_recovery(&mut self, now: Mono) {
-        // A finished record is visible before its finalizers are removed. A request that arrives in between waits and
-        // is not refused.
+        // A finished MysqlFailover record is visible before its finalizers are removed. A failover or switchover
+        // request that arrives in between waits and is not refused.
         let running = self.recovery.runner().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
         let unfinished = ours.or_else(|| self.recovery_held_by_job());
         let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
         if let Some((record, uid)) = unfinished.zip(first) {
-            // Pin the request to the current primary. If writing the refusal is delayed, the request must not apply to
-            // a later primary.
+            // Pin the failover or switchover request to the current primary. If writing the refusal is delayed, the
+            // request must not apply to a later primary.
             if let Some(primary) = &self.snapshot.primary {
                 self.requests.pin_to_primary(&uid, primary);
             }
@@ -230,7 +231,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Lets the running recovery proceed without the servers that the next request declares permanently gone
+    /// Lets the running recovery proceed without the servers that the next failover request declares permanently gone
     /// (`goneServers`). Returns the text to append to that request's refusal.
     fn exclude_gone_servers(&mut self, now: Mono) -> &'static str {
         let gone = self.requests.first(now).map(|(request, _)| request.gone.clone()).unwrap_or_default();

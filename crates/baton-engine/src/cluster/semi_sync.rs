@@ -9,7 +9,7 @@ use super::{Cluster, Completion};
 use crate::ports::{ClusterPorts, JournalError};
 use baton_core::model::{id::ServerAddr, membership::Membership, snapshot::ServerState, time::Mono};
 
-/// Backoff after a failed write of the set, in milliseconds.
+/// Backoff after a failed write of the set of semi-sync replicas, in milliseconds.
 const RETRY_MS: u64 = 1000;
 
 /// In-memory state of the persisted set of semi-sync replicas. The set itself is in the snapshot.
@@ -21,13 +21,13 @@ pub(super) struct SemiSyncState {
     pub(super) presumed: BTreeSet<ServerAddr>,
 }
 
-/// State of the write that persists the set.
+/// State of the write that persists the set of semi-sync replicas.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum WriteState {
     #[default]
     Idle,
     InFlight,
-    /// The last write failed. The next one may start at the given time.
+    /// The last write of the set of semi-sync replicas failed. The next one may start at the given time.
     Failed(Mono),
 }
 
@@ -75,7 +75,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let newest = moved.or_else(|| ledger.newest().cloned());
         let newest = newest.filter(|_| !sure && self.desired.policy.semi_sync.is_some());
         let Some(newest) = newest else { return true };
-        // This causes no write if the status already holds the same set.
+        // This causes no write if the status already holds the same set of semi-sync replicas.
         self.write_members(now, newest);
         false
     }
@@ -85,7 +85,8 @@ impl<W: ClusterPorts> Cluster<W> {
         match result {
             Ok(()) => self.snapshot.ledger.written = Some(to),
             Err(error) => {
-                // Fall back to the set from the last read. If that set is stale, the watch delivers a newer one.
+                // Fall back to the semi-sync replicas from the last read. If that set is stale, the watch delivers a
+                // newer one.
                 self.snapshot.ledger.written = None;
                 self.semi_sync.write = WriteState::Failed(self.world.now().plus_ms(RETRY_MS));
                 tracing::warn!(

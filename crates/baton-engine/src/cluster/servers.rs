@@ -1,5 +1,5 @@
 //! Maintenance of the set of servers to probe. Servers come from the spec, from discovery, from the status and from the
-//! last failover's record.
+//! last failover's MysqlFailover record.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -28,7 +28,8 @@ impl<W: ClusterPorts> Cluster<W> {
         self.adopt_servers();
     }
 
-    /// Loads the primary's feeds and scheduled events that an earlier leader recorded in the status.
+    /// Loads the primary's scheduled events and feeds (replication channels from outside the cluster) that an earlier
+    /// leader recorded in the status.
     pub(super) fn restore_workload(&mut self) {
         if let Some(recorded) = &self.desired.workload {
             self.snapshot.workload.restore(recorded);
@@ -180,8 +181,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Keeps the current addresses of the old and new primary when the last failover's record is read again. The record
-    /// holds the addresses that they had when it was written.
+    /// Keeps the current addresses of the old and new primary when the last failover's MysqlFailover record is read
+    /// again. The record holds the addresses that they had when it was written.
     pub(super) fn keep_addresses(&self, read: &mut Recovery) {
         let Some(last) = self.history.last.as_ref().filter(|last| last.record == read.record) else { return };
         let here = |addr: &ServerAddr| self.snapshot.servers.contains_key(addr);

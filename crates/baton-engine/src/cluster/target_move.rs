@@ -21,7 +21,7 @@ pub(super) struct TargetMoves {
 #[derive(Debug)]
 pub(super) struct TargetMove {
     task: Box<OperationRun>,
-    /// The target's previous source, or `None` while the target is moved back after a failure.
+    /// The switchover target's previous source, or `None` while the target is moved back after a failure.
     from: Option<ServerAddr>,
 }
 
@@ -36,7 +36,7 @@ impl TargetMoves {
         self.current.is_some()
     }
 
-    /// Passes the result of an action on a server to the current move.
+    /// Passes the result of an action on a server to the current move of a switchover's target.
     pub(super) fn action_finished(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         if let Some(current) = &mut self.current {
             current.task.acted(now, server, error);
@@ -45,12 +45,12 @@ impl TargetMoves {
 }
 
 impl<W: ClusterPorts> Cluster<W> {
-    /// Returns the move that the next switchover needs before it can start.
+    /// Returns the move that makes the next switchover's target a direct replica of the primary, if one is needed.
     pub(super) fn plan_target_move(&mut self, now: Mono) -> Option<TargetMove> {
         let (request, _) = self.requests.first(now)?;
         let other_primary = request.server.is_some() && request.server != self.snapshot.primary;
         if request.problem.is_some() || other_primary {
-            // The request will be refused next.
+            // The switchover request is about to be refused, so its target is not moved.
             return None;
         }
         let to = to_move(request, &self.snapshot, &self.desired.policy)?.clone();
@@ -76,7 +76,7 @@ impl<W: ClusterPorts> Cluster<W> {
         Some(TargetMove::new(now, Operation::new(name, uid, to, Task::Relocate(None)), from))
     }
 
-    /// Continues the current move. It pauses unless `free` is set.
+    /// Continues the current move of a switchover's target. It pauses unless `free` is set.
     pub(super) fn resume_target_move(&mut self, now: Mono, until: Mono, free: bool) {
         match self.operations.target_moves.current.take() {
             // The switchover was deleted or already answered, so stop moving its target.

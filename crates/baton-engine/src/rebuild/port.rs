@@ -44,7 +44,7 @@ pub struct Preconditions {
     pub epoch: Epoch,
     /// `status.primary`.
     pub primary: ServerAddr,
-    /// Name of the failover that replaced the server.
+    /// Name of the MysqlFailover record of the failover that replaced the server.
     pub record: String,
     /// Name of the Job that exported exactly the transactions in `errant`.
     pub job: String,
@@ -96,7 +96,7 @@ pub trait RebuildPort: Servers + Leadership + Clock {
         entry: &Quarantined,
     ) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Opens a session.
+    /// Opens a session on the server at `addr`.
     fn connect(&self, addr: &ServerAddr) -> impl Future<Output = Result<Self::Session, String>> + Send;
 
     /// Probes the server without cached values.

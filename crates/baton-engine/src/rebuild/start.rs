@@ -65,7 +65,8 @@ impl<P: RebuildPort> Controller<P> {
         }
     }
 
-    /// Records a new attempt, unless the probe backoff for this server is still running. Returns whether it did.
+    /// Records a new attempt to rebuild the server, unless the probe backoff for this server is still running. Returns
+    /// whether it did.
     fn begin_attempt(&mut self, addr: &ServerAddr) -> bool {
         let backoff = self.backoffs.get(addr).copied();
         let delay_ms = |attempts: u32| EVALUATE_INTERVAL_MS << attempts.saturating_sub(1);
@@ -153,8 +154,8 @@ impl<P: RebuildPort> Controller<P> {
         match self.ports.persist(addr, persisted, Some(&running), Some(&preconditions)).await {
             Ok(()) => {}
             Err(JournalError::Lost(reason)) => return self.persist_refusal(addr, persisted, &waits(reason)).await,
-            // The write may have been applied anyway. In that case the leader that tracks the rebuild finds that no
-            // clone started.
+            // The status write may have been applied anyway. In that case the leader that tracks the rebuild finds that
+            // no clone started.
             Err(error) => {
                 tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to persist the rebuild state");
                 return;
@@ -201,7 +202,7 @@ impl<P: RebuildPort> Controller<P> {
         );
         let budget_ms = pass.spec().policy.failover.rebuild_timeout_ms.saturating_add(CLONE_GRACE_MS);
         let (clone, result) = clone_instance(Arc::clone(&self.ports), session, plan, until, budget_ms).remote_handle();
-        // The receiver lives as long as this controller, so sending cannot fail.
+        // The channel's receiving end lives as long as this controller, so sending cannot fail.
         drop(self.background.unbounded_send(clone.boxed()));
         self.clone = Some(StartedClone { server: addr.clone(), result });
         Ok(())

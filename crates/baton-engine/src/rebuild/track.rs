@@ -42,14 +42,15 @@ pub(super) struct Tracking {
     /// Reason why the server refused the clone, in the case that `super_read_only` may have been left off.
     unrestored: Option<String>,
     join_attempts: Option<JoinAttempts>,
-    /// Time of the previous pass.
+    /// Time of the previous pass of the rebuild task.
     previous_pass: Mono,
 }
 
 /// Times of the first and the latest attempt to make a cloned server a replica.
 #[derive(Clone, Copy)]
 struct JoinAttempts {
-    /// Start of the timeouts. It moves forward by the time for which the cluster is paused.
+    /// Time from which the timeouts for rejoining a cloned server count. It moves forward by the time for which the
+    /// cluster is paused.
     first: Mono,
     last: Mono,
 }
@@ -67,8 +68,8 @@ impl Tracking {
         }
     }
 
-    /// Starts a pass. No attempt to join is made while the cluster is paused or the server is under maintenance
-    /// (`suspended`), so that time does not count.
+    /// Starts a pass of the rebuild task. No attempt is made to make the server a replica while the cluster is paused
+    /// or the server is under maintenance (`suspended`), so that time does not count against the timeouts.
     fn begin_pass(&mut self, now: Mono, suspended: bool) {
         let passed_ms = now.since_ms(std::mem::replace(&mut self.previous_pass, now));
         if suspended && let Some(attempts) = &mut self.join_attempts {
@@ -77,11 +78,11 @@ impl Tracking {
     }
 }
 
-/// The rebuild that one pass tracks.
+/// The rebuild that one pass of the rebuild task tracks.
 struct Tracked<'a, P: RebuildPort> {
     pass: &'a Pass<P>,
     addr: &'a ServerAddr,
-    /// The persisted rebuild entry.
+    /// The server's rebuild entry, as persisted in the status.
     rebuild: &'a Rebuild,
     primary: &'a ServerAddr,
 }
@@ -194,7 +195,7 @@ impl<P: RebuildPort> Controller<P> {
         self.step(tracked, session, probes, progress, tracking).await;
     }
 
-    /// Takes the step that the progress of the clone calls for.
+    /// Takes the rebuild step that the progress of the clone calls for.
     async fn step(
         &mut self,
         tracked: &Tracked<'_, P>,

@@ -11,7 +11,8 @@ use baton_core::{
     report::status::{Quarantined, Writer},
 };
 
-/// Returns the phase of the running recovery, and its record if known. The executor may be another process.
+/// Returns the phase of the running recovery, and its MysqlFailover record if known. The executor may be another
+/// process.
 fn running_recovery<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> {
     if let Some(record) = facts.recovering {
         return Some((record.phase, Some(record)));
@@ -48,8 +49,8 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
         Some((phase, record)) => {
             let record = record?;
             let server = record.new_primary.clone()?;
-            // The phase does not advance while a Service cannot be updated. That must not keep the other routes from
-            // pointing to a writable new primary.
+            // The recovery's phase does not advance while a Service cannot be updated. That must not keep the other
+            // routing methods from pointing to a writable new primary.
             let promoted = phase.promoted() || record.timings.writable.is_some() && accepts(&server) == Some(true);
             return promoted.then_some(Writer { server, epoch: record.epoch, sure: true });
         }
@@ -125,7 +126,7 @@ mod tests {
         assert_eq!(write_target(&mut cluster, None, &none), is("p", true));
         cluster.fail("p", FailureKind::Silent);
         assert_eq!(write_target(&mut cluster, None, &none), is("p", false));
-        // Another operator has promoted `r1`, and this operator cannot read that record.
+        // Another operator has promoted `r1`, and this operator cannot read that failover's record.
         cluster.server("r1").observation.settings.read_only = false;
         cluster.server("r1").observation.settings.super_read_only = false;
         assert_eq!(write_target(&mut cluster, None, &none), None);
@@ -151,7 +152,7 @@ mod tests {
         assert_eq!(write_target(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be updated");
     }
 
-    /// The target may have to catch up first, and an aborted switchover must not drop client connections.
+    /// The switchover target may have to catch up first, and an aborted switchover must not drop client connections.
     #[test]
     fn in_a_switchover_clients_stay_until_writes_stop() {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());

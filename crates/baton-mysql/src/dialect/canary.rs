@@ -8,7 +8,7 @@ pub const LOCK: &str = "SELECT GET_LOCK('baton.canary', 0) AS answer";
 pub const TABLE: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'canary'";
 
-/// Creates the table. See [`epoch_table_make`](super::reign::epoch_table_make) for the `USE`.
+/// Creates the canary table. See [`create_epoch_table`](super::promotion::create_epoch_table) for the reason for `USE`.
 pub const MAKE: [&str; 2] = [
     "CREATE DATABASE IF NOT EXISTS baton",
     "USE baton; CREATE TABLE IF NOT EXISTS baton.canary (id TINYINT UNSIGNED NOT NULL PRIMARY KEY, \

@@ -47,12 +47,13 @@ fn for_each(version: Version, verb: &str, clause: &str, channels: Option<&[Strin
     }
 }
 
-/// Stops threads of the named channels, or of all.
+/// Builds the statements that stop the given replication threads of the named channels, or of all channels.
 pub(crate) fn stop(version: Version, which: Threads, channels: Option<&[String]>) -> String {
     for_each(version, "STOP", which.clause(), channels)
 }
 
-/// Starts threads of the named channels, or of all. The receiver uses `account`, a user and a password, until it stops.
+/// Builds the statements that start the given replication threads of the named channels, or of all channels. The
+/// receiver uses `account`, a user and a password, until it stops.
 pub(crate) fn start(
     version: Version,
     which: Threads,
@@ -228,7 +229,8 @@ pub(crate) enum ChannelOption {
 }
 
 impl ChannelOption {
-    /// The clause; `None` if the version does not have the option.
+    /// Returns the option's clause for `CHANGE REPLICATION SOURCE TO`, or `None` if the version does not have the
+    /// option.
     fn clause(&self, version: Version, prefix: &str) -> Option<String> {
         let (since, clause) = match self {
             Self::TlsCiphersuites(suites) => (19, format!("{prefix}_TLS_CIPHERSUITES = {}", quote(suites))),
@@ -289,7 +291,7 @@ pub struct Repoint {
     pub live: bool,
     /// Address of the new source.
     pub source: ServerAddr,
-    /// TLS options. They are always included in the statement.
+    /// TLS options of the channel. They are always included in `CHANGE REPLICATION SOURCE TO`.
     pub tls: ChannelTls,
     /// Heartbeat interval in milliseconds. It is always included, because changing the source would reset it.
     pub heartbeat_ms: u64,

@@ -3,18 +3,18 @@
 use super::{account_name, identifier, quote, switch};
 use baton_core::model::observation::EventName;
 
-/// Lists the events of the schemas on which the account has the `EVENT` privilege.
+/// Lists the scheduled events of the schemas on which the account has the `EVENT` privilege.
 pub(crate) const LIST: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \
     FROM information_schema.EVENTS";
 
-/// Counts schedulers that have an event in their queue. This needs no `EVENT` privilege.
+/// Counts the event scheduler threads that have an event in their queue. This needs no `EVENT` privilege.
 pub(crate) const QUEUED: &str = "SELECT COUNT(*) AS answer FROM information_schema.PROCESSLIST \
     WHERE USER = 'event_scheduler' AND STATE = 'Waiting for next activation'";
 
 /// Keeps the session's changes out of the binary log. A replica that lacks an event would stop at a logged `ALTER EVENT`.
 pub(crate) const UNLOGGED: &str = "SET SESSION sql_log_bin = 0";
 
-/// The status of an event.
+/// The status of a scheduled event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Enabled,
@@ -22,7 +22,7 @@ pub(crate) enum Status {
     ReplicaSideDisabled,
 }
 
-/// An event, with the properties that `ALTER EVENT` would replace with those of the session.
+/// A scheduled event, with the properties that `ALTER EVENT` would replace with those of the session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Event {
     pub(crate) name: EventName,
@@ -40,7 +40,7 @@ pub(crate) fn names(event: &Event) -> String {
     format!("SET SESSION character_set_client = {}, collation_connection = {}", quote(charset), quote(&event.collation))
 }
 
-/// Changes the status of an event and keeps its definer.
+/// Changes the status of a scheduled event and keeps its definer.
 pub(crate) fn alter(event: &Event, status: Status) -> String {
     let definer = match event.definer.rsplit_once('@') {
         // A MariaDB role has no host.

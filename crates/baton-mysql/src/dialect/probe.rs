@@ -67,7 +67,7 @@ pub struct ProbeRequest<'a> {
     /// Time that the server sleeps before the probe, in milliseconds. The client then always has a read pending, and
     /// notices immediately when the connection closes.
     pub pause_ms: Option<u64>,
-    /// Parts to omit because the account lacks the privilege to read them.
+    /// Parts of the probe to omit because the account lacks the privilege to read them.
     pub denied: &'a [Part],
     /// Names of all semi-sync variables on the server. Empty if they are not known yet.
     pub semi_sync: &'a [&'a str],

@@ -1,4 +1,5 @@
-//! Statements that read a server's configuration, and those of the owner lock.
+//! Statements that read a server's configuration, and that manage the owner lock, the named lock that marks a server as
+//! belonging to one `MysqlCluster`.
 
 use super::quote;
 use baton_core::model::version::Version;
@@ -20,7 +21,7 @@ pub(crate) const GLOBAL_FILTERS: &str =
 pub(crate) const CHANNEL_OPTIONS: &str = "SELECT * FROM performance_schema.replication_connection_configuration \
     JOIN performance_schema.replication_applier_configuration USING (CHANNEL_NAME)";
 
-/// The stored account of each channel. The password is selected only on an encrypted connection.
+/// Selects the stored replication account of each channel. The password is selected only on an encrypted connection.
 pub(crate) fn stored_accounts(version: Version, encrypted: bool) -> String {
     let channel = if version.has_channels() { "Channel_name" } else { "''" };
     let password = if encrypted { "User_password" } else { "NULL" };
@@ -58,7 +59,7 @@ pub(crate) fn take_owner_lock(owner: &str) -> String {
     )
 }
 
-/// Releases the owner lock before its signature.
+/// Releases the owner lock, and then the lock that identifies its owner (the signature).
 pub(crate) fn release_owner_lock(owner: &str) -> String {
     format!("DO RELEASE_LOCK('baton.owner'), RELEASE_LOCK({})", signature(owner))
 }

@@ -67,7 +67,8 @@ pub(super) struct ActionContext<'a> {
     pub(super) options: &'a Options,
     pub(super) inventory: &'a Mutex<Inventory>,
     pub(super) scope: Arc<Scope>,
-    /// Names of this cluster's channels at the last probe; `None` if the server has no others.
+    /// Names of this cluster's channels at the last probe, or `None` if the server has no channel from outside the
+    /// cluster.
     pub(super) own_channels: Option<Vec<String>>,
     pub(super) until: Instant,
     /// Time at which the action was requested.

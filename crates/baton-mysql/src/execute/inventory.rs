@@ -14,14 +14,14 @@ const DEFINITIONS_MAX: usize = 4096;
 /// Time in which a new table is expected to reach every replica.
 const REPLICATION_GRACE: Duration = Duration::from_secs(10);
 
-/// The cluster's scope, and the results of each server's background checks.
+/// The servers and channels that belong to the cluster (its scope), and the results of each server's background checks.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) scope: Arc<Scope>,
     checks: BTreeMap<ServerAddr, CheckResults>,
     /// The last working definition of each channel, by server and channel name. An entry outlives its channel and its
     /// server. A promoted replica drops its channel just before the old primary needs a similar one, and a dead
-    /// primary's feed has to be recreated.
+    /// primary's feed (its channel from outside the cluster) has to be recreated.
     definitions: BTreeMap<(ServerAddr, String), (Instant, Definition)>,
     /// When a server that lacked the epoch table was first seen with it.
     epoch_table_since: BTreeMap<ServerAddr, Instant>,
@@ -63,12 +63,12 @@ impl Inventory {
         account::best(self.checks.values().map(|checks| &checks.account))
     }
 
-    /// The last result of trying `account` on a server.
+    /// Returns the result of the last test login with `account` on a server.
     pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&LoginTest> {
         self.checks.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
     }
 
-    /// Whether some server accepts `account`.
+    /// Returns whether a test login with the replication account `account` succeeded on any server.
     pub(super) fn is_accepted(&self, account: &Account) -> bool {
         self.checks.keys().any(|addr| self.trial(addr, account).is_some_and(|trial| trial.refusal.is_none()))
     }
@@ -87,14 +87,14 @@ impl Inventory {
         members.max_by_key(|(addr, at, _)| (*addr == source, *at)).map(|(.., channel)| channel.clone())
     }
 
-    /// The last working definition of the feed from `source`.
+    /// The last working definition of the feed, a replication channel from the external server `source`.
     pub(super) fn feed(&self, source: &ServerAddr) -> Option<Definition> {
         let feeds = self.definitions.values().filter(|(_, channel)| channel.source.as_ref() == Some(source));
         feeds.max_by_key(|(at, _)| *at).map(|(_, channel)| channel.clone())
     }
 
-    /// Returns a stopped channel from `source`, for an operator that started after the feed was stopped. `None` if such
-    /// channels differ in their filters, because it is then unknown which one was the feed.
+    /// Returns a stopped channel from the external server `source`, for an operator that started after that feed was
+    /// stopped. `None` if such channels differ in their filters, because it is then unknown which one was the feed.
     pub(super) fn stopped_feed(&self, source: &ServerAddr) -> Option<Definition> {
         let channels = self.checks.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
         let mut copies = channels.filter(|channel| channel.source.as_ref() == Some(source));
@@ -102,7 +102,7 @@ impl Inventory {
         copies.all(|other| other.filters == first.filters).then(|| first.clone())
     }
 
-    /// The server on which the feed from `source` worked last.
+    /// Returns the server on which the replication channel from the external server `source` last worked.
     pub(super) fn feed_server(&self, source: &ServerAddr) -> Option<ServerAddr> {
         let feeds = self.definitions.iter().filter(|(_, (_, channel))| channel.source.as_ref() == Some(source));
         feeds.max_by_key(|(_, (at, _))| *at).map(|((addr, _), _)| addr.clone())

@@ -202,7 +202,7 @@ impl ActionContext<'_> {
             if resets {
                 self.try_reset_replica(epoch).await?;
             }
-            // The recovery goes on without the row, as it does when the privilege is missing.
+            // The recovery goes on without the epoch row, as it does when the privilege is missing.
             return Err(Failed::Refused("INSERT INTO baton.epoch", SessionError::new(FailureKind::Statement, &reason)));
         }
         let mut texts = vec![promotion::epoch_write(epoch, &observed.identity.uuid, old_primary)];
@@ -320,7 +320,7 @@ impl ActionContext<'_> {
     /// timeout because clients are waiting. [`Action::ForgetSource`] removes any remaining channel later. The statement
     /// runs in the writer session, so that a timeout does not lose the promotion lock.
     ///
-    /// [`Action::ForgetSource`]: baton_core::step::Action::ForgetSource
+    /// [`Action::ForgetSource`]: baton_core::model::action::Action::ForgetSource
     async fn try_reset_replica(&mut self, epoch: Epoch) -> Result<(), Failed> {
         let until = self.until.min(Instant::now() + RESET_WAIT);
         let Ok(observed) = self.quick_probe().await else { return Ok(()) };

@@ -23,7 +23,7 @@ use baton_core::model::{
     snapshot::scope::is_same_dns_name,
 };
 
-/// Budget for trying an account that no watch has tried yet, in milliseconds.
+/// Timeout of a test login with a replication account that no background check has tested yet, in milliseconds.
 const TRIAL_MS: u64 = 500;
 /// `ER_ACCESS_DENIED_ERROR`.
 const ACCESS_DENIED: u32 = 1045;
@@ -64,8 +64,8 @@ impl ActionContext<'_> {
         self.start_threads(if config.live { Threads::Receiver } else { Threads::Both }).await
     }
 
-    /// Returns the account to store in the channel, or `None` to keep the current one. A working account is only
-    /// replaced by one that `source` accepts.
+    /// Returns the replication account to store in the channel, or `None` to keep the current one. A working account is
+    /// only replaced by one that `source` accepts.
     async fn account_for(&self, source: &ServerAddr, existing: Option<&Channel>) -> Result<Option<Account>, Failed> {
         let secret = self.options.replication.clone().filter(|account| login::fits(account, self.version()));
         let discovered = self.inventory().replica_account().as_deref().cloned();
@@ -87,8 +87,8 @@ impl ActionContext<'_> {
     }
 
     async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
-        // The watch tests accounts with Baton's own TLS settings. If the channel has no TLS and the user changes, test
-        // again in plaintext, because the new user may require TLS.
+        // The background checks test accounts with Baton's own TLS settings. If the channel has no TLS and the user
+        // changes, test again in plaintext, because the new user may require TLS.
         let plaintext = channel.is_some_and(|it| {
             !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
         });
@@ -149,7 +149,8 @@ impl ActionContext<'_> {
         })
     }
 
-    /// `wanted` if no channel has that name, else the first free name that begins with `prefix`.
+    /// Returns a name for a new channel: `wanted` if no channel has it, or else the first free name that begins with
+    /// `prefix`.
     pub(super) fn free_channel_name(
         &self,
         observed: &Observation,
@@ -208,7 +209,8 @@ impl ActionContext<'_> {
         })
     }
 
-    /// The address of a pod for a channel that verifies the host name. A certificate has the pod's DNS name and not its IP address.
+    /// Returns the source address of a pod for a channel that verifies the host name. A certificate has the pod's DNS
+    /// name and not its IP address.
     fn certified_address(&self, source: &ServerAddr, model: Option<&ServerAddr>) -> ServerAddr {
         let name = self.options.tls.names.get(source).map(|name| with_domain_of(name, model.map(ServerAddr::host)));
         name.and_then(|name| ServerAddr::new(&name, source.port()).ok()).unwrap_or_else(|| source.clone())

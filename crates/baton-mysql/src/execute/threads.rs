@@ -47,7 +47,7 @@ impl ActionContext<'_> {
     /// Executes a statement that starts or stops replication threads. It succeeds on a server without a channel.
     pub(super) async fn execute_thread_statement(&mut self, label: &'static str, text: &str) -> Result<(), Failed> {
         match self.execute(label, text).await {
-            // Already running or stopped (MariaDB and old versions).
+            // The thread is already running or stopped, which MariaDB and old MySQL versions report as an error.
             Err(Failed::Refused(_, error)) if matches!(error.code, Some(1199 | 1254 | 1255)) => Ok(()),
             // The error number for "replication is not configured" varies by version, so check for channels instead.
             Err(Failed::Refused(_, _)) if self.probe().await?.channels.is_empty() => Ok(()),
@@ -55,7 +55,7 @@ impl ActionContext<'_> {
         }
     }
 
-    /// The surveyed definitions of this cluster's channels.
+    /// Returns the definitions of this cluster's channels, as last read from the server's configuration.
     fn own_definitions(&self) -> Vec<&Definition> {
         let channels = self.main.cache.beside.survey.iter().flat_map(|survey| &survey.channels);
         channels.filter(|channel| !self.scope.is_outside(self.addr, &channel.name, channel.source.as_ref())).collect()
@@ -70,7 +70,7 @@ impl ActionContext<'_> {
         accepted.or_else(|| inventory.replica_account().as_deref().cloned()).or_else(|| secret.cloned())
     }
 
-    /// Whether the stored password was changed on the source after the receiver connected.
+    /// Whether the channel's stored replication password was changed on the source after the receiver connected.
     fn stored_password_is_outdated(&self) -> bool {
         let inventory = self.inventory();
         let outdated = |channel: &&Definition| {

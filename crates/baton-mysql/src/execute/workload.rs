@@ -29,7 +29,7 @@ use baton_core::model::{
 
 /// Part of the action's time budget that is reserved for turning `super_read_only` back on.
 const READ_ONLY_RESERVE: Duration = Duration::from_millis(500);
-/// Longest time that a fence or a switchover spends on events.
+/// Longest time that a fence or a switchover spends on disabling scheduled events.
 const DEMOTE_EVENTS: Duration = Duration::from_millis(300);
 
 impl ActionContext<'_> {
@@ -43,8 +43,8 @@ impl ActionContext<'_> {
         self.execute("START REPLICA for the external channel", &start).await
     }
 
-    /// Returns the name of an existing channel for the feed. Fails if that channel could import different data than the
-    /// original feed did.
+    /// Returns the name of an existing channel for the feed from the external server `source`. Fails if that channel
+    /// could import different data than the original feed did.
     fn checked_feed(&self, source: &ServerAddr, prepared: &Channel) -> Result<String, Failed> {
         let original = self.inventory().feed(source);
 
@@ -74,7 +74,8 @@ impl ActionContext<'_> {
         }
     }
 
-    /// Creates a stopped copy of the feed that the old primary had, and returns its name.
+    /// Creates a stopped copy of the old primary's replication channel from the external server `source`, and returns
+    /// its name.
     async fn create_feed(&mut self, source: &ServerAddr, observed: &Observation) -> Result<String, Failed> {
         let version = self.version();
         let cannot = |why: &str| {
@@ -107,7 +108,8 @@ impl ActionContext<'_> {
             .execute("CHANGE REPLICATION SOURCE for the external channel", &texts.join("; "))
             .await
             .map_err(Failed::without_secrets);
-        // A copy with other filters would import other data, so it must not stay where it could be started.
+        // A copy of the channel with other filters would import other data, so it must not stay where it could be
+        // started.
         let copy = self.quick_probe().await?;
         if feed(&copy, source).is_some_and(|channel| created.is_err() || channel.setup.filters != original.filters) {
             self.execute(
@@ -124,7 +126,8 @@ impl ActionContext<'_> {
         created.map(|()| config.channel)
     }
 
-    /// The feed's stored account, or else the Secret's replication account if the feed logs in as the same user.
+    /// Returns the account for a channel from outside the cluster: its stored one, or else the Secret's replication
+    /// account if the channel logs in as the same user.
     fn feed_account(&self, original: &Definition) -> Option<Account> {
         let stored =
             original.password().map(|password| Account { user: original.user.clone(), password: password.clone() });
@@ -146,7 +149,8 @@ impl ActionContext<'_> {
         Ok(())
     }
 
-    /// Stops the feeds of a primary that is being replaced. Their appliers ignore `read_only`.
+    /// Stops the feeds (channels from outside the cluster) of a primary that is being replaced. Their appliers ignore
+    /// `read_only`.
     pub(super) async fn stop_feeds(&mut self) -> Result<(), Failed> {
         if self.own_channels.is_none() {
             return Ok(());
@@ -200,7 +204,7 @@ impl ActionContext<'_> {
         altered
     }
 
-    /// Disables the events of a primary that is being replaced, on versions without `super_read_only`. There,
+    /// Disables the scheduled events of a primary that is being replaced, on versions without `super_read_only`. There,
     /// `read_only` does not stop an event with a privileged definer. A failure does not block the recovery, because a
     /// later reconcile pass tries again.
     pub(super) async fn demote_events(&mut self) {

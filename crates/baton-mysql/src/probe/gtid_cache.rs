@@ -3,7 +3,7 @@
 
 use baton_core::model::gtid::GtidSet;
 
-/// The sets parsed in the current and the previous probe.
+/// The GTID sets parsed in the current and the previous probe.
 #[derive(Debug, Clone, Default)]
 pub(super) struct GtidCache {
     now: Vec<(String, GtidSet)>,
@@ -11,7 +11,7 @@ pub(super) struct GtidCache {
 }
 
 impl GtidCache {
-    /// Starts a new probe, and drops the sets that the last one did not use.
+    /// Starts a new probe, and drops the GTID sets that the last one did not use.
     pub(super) fn start_probe(&mut self) {
         self.before = std::mem::take(&mut self.now);
     }

@@ -1,4 +1,4 @@
-//! Puts together the core's view of a server's configuration from the probe and the last survey.
+//! Builds a server's `Setup`, its rarely changing configuration, from a probe and the results of the background checks.
 
 use super::{
     CheckResults, ProbeCache, ProbeResult,
@@ -15,7 +15,8 @@ use baton_core::model::{
 const GTID_TAG: &str = "TRANSACTION_GTID_TAG";
 
 impl ProbeResult {
-    /// The most obstructive lock on the server.
+    /// Returns the lock that most obstructs writes on the server: a global read lock, then a table lock, then a backup
+    /// lock.
     pub(super) fn lock(&self) -> Option<Lock> {
         let listed = self.rows(Part::Locks).iter().map(Named).filter_map(|row| {
             match (row.text(&["what"])?.as_str(), row.number(&["id"])) {
@@ -71,8 +72,9 @@ fn login(trial: &LoginTest) -> Login {
     Login { user, from_secret: trial.from_secret, refusal, accepted_elsewhere: false }
 }
 
-/// MySQL forgets an account that was given to `START REPLICA` when the receiver stops, and only `mysql.slave_master_info` shows
-/// whether that is the case.
+/// Returns why the channel's receiver might not start again after a stop, if there is a reason. MySQL forgets an
+/// account that was given to `START REPLICA` when the receiver stops, and only `mysql.slave_master_info` shows whether
+/// that is the case.
 fn restart_risk(channel: &Definition, checks: &CheckResults) -> Option<&'static str> {
     let secret_works = checks.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
     match &channel.stored {

@@ -28,13 +28,13 @@ use baton_core::model::{
     time::Mono,
 };
 
-/// Time between two rounds of this task.
+/// Time between two rounds of a server's background checks.
 const ROUND: Duration = Duration::from_secs(1);
-/// Time between two runs of the user's queries. The lag query runs in every round.
+/// Time between two runs of the user-defined queries. The lag query runs in every round.
 const QUERIES_EVERY: Duration = Duration::from_secs(5);
-/// Budget of one of the user's queries, in milliseconds.
+/// Timeout of one user-defined query, in milliseconds.
 const QUERY_MS: u64 = 500;
-/// A query that timed out or returned an oversized row is not repeated for this long.
+/// Time for which a user-defined query is not repeated after it timed out or returned an oversized row.
 const QUERY_BACKOFF: Duration = Duration::from_secs(60);
 /// Interval between test connections.
 const TEST_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ pub(super) struct Checker {
     pub(super) addr: ServerAddr,
     pub(super) options: watch::Receiver<Arc<Options>>,
     pub(super) pace: watch::Receiver<ProbeSchedule>,
-    /// Whether the watch's probe connection is working.
+    /// Whether the server's probe connection is working.
     pub(super) connected: watch::Receiver<bool>,
     pub(super) known: Arc<ConnectionHints>,
     pub(super) checks: watch::Sender<CheckResults>,
@@ -65,9 +65,9 @@ struct UserQueries {
 }
 
 impl Checker {
-    /// Runs until it is aborted with its watch. It pauses while probes fail or urgent probing is on. The first round
-    /// starts as soon as the watch connects, even during urgent probing, because query results decide which servers may
-    /// be promoted.
+    /// Runs the background checks until the server's probe task ends. It pauses while probes fail or urgent probing is
+    /// on. The first round starts as soon as the probe task connects, even during urgent probing, because query results
+    /// decide which servers may be promoted.
     pub(super) async fn run(mut self) {
         let (mut tested_at, mut refusals) = (None::<Instant>, 0_u32);
         let (mut started, mut queried_at) = (false, None::<Instant>);
@@ -209,7 +209,7 @@ impl Checker {
         }
     }
 
-    /// The value of one query, or its error. A query that is not configured has no value.
+    /// Runs one user-defined query, and returns its value or its error. A query that is not configured has no value.
     async fn run_user_query(
         &self,
         options: &Options,

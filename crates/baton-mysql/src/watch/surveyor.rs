@@ -31,21 +31,22 @@ use baton_core::model::observation::{FailureKind, Filters};
 
 /// Interval between checks of the owner lock.
 const ROUND: Duration = Duration::from_secs(1);
-/// Time between two surveys.
+/// Time between two reads of the server's configuration (surveys).
 const SURVEY_EVERY: Duration = Duration::from_secs(3);
 /// Pause after a statement timed out. It may still be waiting for the disk, and more of them would use up the connections.
 const TIMEOUT_PAUSE: Duration = Duration::from_secs(10);
-/// Time until an accepted account is tried again.
+/// Time until a replication account that passed its test login is tested again.
 const ACCEPTED_FOR: Duration = Duration::from_secs(10);
-/// First and longest time until a refused account is tried again. Failed logins fill the error log and can lock the account.
+/// First and longest time until a replication account that failed its test login is tested again. Failed logins fill
+/// the error log and can lock the account.
 const REFUSED_FOR: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(120));
 /// Wait before the owner lock is checked again. A closing session releases its two locks one after the other, which can
 /// briefly appear as another owner.
 const LOCK_RECHECK: Duration = Duration::from_millis(50);
-/// Budget of a statement on the owner lock, in milliseconds.
+/// Timeout of a statement that checks or changes the owner lock, in milliseconds.
 const LOCK_MS: u64 = 1000;
 
-/// The task's state.
+/// Task that reads one server's configuration, tests the replication accounts on it, and holds its owner lock.
 pub(super) struct Surveyor {
     checker: Checker,
     connection: Option<Connection>,
@@ -67,7 +68,7 @@ impl Surveyor {
         Self { checker, connection: None, retries: Vec::new(), next_survey: Instant::now(), rounds: 0 }
     }
 
-    /// Runs until it is aborted with its watch.
+    /// Runs until the server's probe task ends and aborts this one.
     pub(super) async fn run(mut self) {
         let mut connected: watch::Receiver<bool> = self.checker.connected.clone();
         while connected.wait_for(|connected| *connected).await.is_ok() {
@@ -82,7 +83,8 @@ impl Surveyor {
         }
     }
 
-    /// Checks the owner lock, and runs the survey if it is due. The connection is dropped after an error.
+    /// Checks the owner lock, and reads the server's configuration if that is due. The connection is dropped after an
+    /// error.
     async fn round(&mut self) -> Result<(), SessionError> {
         let options = self.checker.options.borrow().clone();
         let mut connection = match self.connection.take() {
@@ -91,9 +93,9 @@ impl Surveyor {
         };
         let other_owner = self.reconcile_owner_lock(&mut connection).await?;
         self.checker.update(|checks| checks.other_owner = other_owner);
-        // Skip the survey during a failover, to avoid extra load on the servers.
+        // Do not read the configuration during a failover, to avoid extra load on the servers.
         let urgent = self.checker.pace.borrow().hurry_ms.is_some() && self.rounds > 0;
-        // The second survey follows at once, when the cluster's scope is known.
+        // The configuration is read a second time immediately, once it is known which channels belong to the cluster.
         let due = self.rounds < 2 || Instant::now() >= self.next_survey || !Arc::ptr_eq(&connection.options, &options);
         let mut regranted = false;
         if due && !urgent {
@@ -131,8 +133,8 @@ impl Surveyor {
         Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
     }
 
-    /// Takes or releases the owner lock, as the cluster's scope requires. Returns the ID of the connection that holds
-    /// it for another owner, if any.
+    /// Takes or releases the owner lock, depending on whether this cluster should own the server. Returns the ID of the
+    /// connection that holds it for another owner, if any.
     async fn reconcile_owner_lock(&self, connection: &mut Connection) -> Result<Option<u64>, SessionError> {
         let Connection { session, holds_lock, .. } = connection;
         let servers = self.checker.servers.as_ref().filter(|_| session.version.has_several_locks());
@@ -144,7 +146,7 @@ impl Surveyor {
             session.query("RELEASE_LOCK('baton.owner')", &sql::release_owner_lock(owner), 1, LOCK_MS).await?;
             *holds_lock = false;
         }
-        // This also keeps the session from reaching its idle timeout.
+        // This query also keeps the session from reaching its idle timeout.
         let (mut holder, mut ours) = holders(session, owner).await?;
         if holder.is_none() && wanted {
             *holds_lock = query_number(session, &sql::take_owner_lock(owner)).await? == Some(1);
@@ -157,7 +159,7 @@ impl Surveyor {
         Ok(holder.filter(|_| holder != ours))
     }
 
-    /// Tests the replication accounts, then publishes their results and the survey in one update.
+    /// Tests the replication accounts, then publishes their results and the server's configuration in one update.
     async fn publish(&mut self, session: &Session, options: &Options, survey: Survey) {
         let checker = self.checker.clone();
         if self.rounds > 0 {
@@ -183,7 +185,8 @@ impl Surveyor {
         });
     }
 
-    /// The account of a replica's one working channel inside the cluster. The primary's channels come from another cluster.
+    /// Returns the replication account of a replica's one working channel inside the cluster. The primary's channels
+    /// come from another cluster.
     fn own_account(&self, survey: &Survey) -> Option<Account> {
         let scope =
             self.checker.servers.as_ref().map(|servers| Arc::clone(&servers.inventory().scope)).unwrap_or_default();
@@ -195,7 +198,8 @@ impl Surveyor {
         Some(Account { user: channel.user.clone(), password: channel.password().filter(|_| works)?.clone() })
     }
 
-    /// The result for one account, which is tried again only if it changed or its pause is over.
+    /// Returns the result of a test login with one replication account. The test is repeated only if the account
+    /// changed or its backoff has ended.
     async fn try_account(
         &self,
         session: &Session,
@@ -230,7 +234,7 @@ async fn is_over_limit(session: &mut Session) -> Result<bool, SessionError> {
     Ok(matches!(numbers[..], [connected, limit] if connected > limit))
 }
 
-/// The connections that hold the owner lock and the signature of `owner`.
+/// Returns the IDs of the connections that hold the owner lock and the lock that identifies `owner` (its signature).
 async fn holders(session: &mut Session, owner: &str) -> Result<(Option<u64>, Option<u64>), SessionError> {
     let rows = session.query("IS_USED_LOCK('baton.owner')", &sql::owner_lock(owner), 1, LOCK_MS).await?;
     let connection = |column| rows.iter().flatten().find_map(|row| Named(row).number(&[column]));
