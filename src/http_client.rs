@@ -16,7 +16,7 @@ use crate::core::failover::hook;
 
 /// Maximum number of characters of an error response that are quoted in the error message.
 const EXCERPT_LEN_MAX: usize = 256;
-/// Bytes read of an error page. The rest is not downloaded.
+/// Maximum number of bytes that are read of an error response. The rest is not downloaded.
 const ERROR_PAGE_MAX: usize = 16 * 1024;
 
 /// HTTP request. Its URL, headers and body can contain `$(NAME)` hook variables.

@@ -1,5 +1,6 @@
-//! Kubernetes adapter. Reads the custom resources and writes their status, recovery records, Services, Jobs and Events.
-//! The decisions behind these writes are made in the core and the engine.
+//! Kubernetes building blocks for the controllers, the Jobs and the HTTP API: client configuration, deadlines and
+//! request priority, watch caches, leader election, and access to Secrets, Jobs, Events and Baton's custom resources.
+//! The control loops are in `controllers`.
 
 pub mod apply;
 pub(crate) mod audit;

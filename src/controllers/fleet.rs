@@ -66,7 +66,7 @@ async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Ev
     let context = Arc::new(Context { shared, fleets, store: store.clone(), tracked: Mutex::default() });
     let tracker = Arc::clone(&context);
     let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
-        // The store does not change until a list is complete.
+        // The reflector store does not change until a list of fleets is complete.
         let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
         stream::iter(if listing { Vec::new() } else { tracker.track_changes() }).map(Ok::<_, Infallible>)
     });
@@ -76,7 +76,7 @@ async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Ev
     results.for_each(|_| ready(())).await;
 }
 
-/// Context of the reconciliations of one watch.
+/// State that the reconciliations of all fleets of one watch share.
 struct Context {
     shared: Shared,
     fleets: Fleets,
@@ -88,7 +88,7 @@ struct Context {
 /// State of one fleet between its reconciliations.
 struct Tracked {
     generation: Option<i64>,
-    /// `None` until the first reconciliation, and while the fleet cannot be parsed.
+    /// Controller of the fleet. `None` until the first reconciliation, and while the fleet cannot be parsed.
     controller: Arc<tokio::sync::Mutex<Option<FleetController>>>,
     /// Cancels a running reconciliation when the fleet is deleted.
     deleted: DropGuard,

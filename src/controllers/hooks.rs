@@ -59,12 +59,12 @@ pub(crate) struct HookContext {
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// Hook task of one recovery, or of one event that has no record.
+/// Task that runs the hooks of one recovery, or of one event that has no MysqlFailover record.
 struct HookTask {
     updates: watch::Sender<Recovery>,
     /// Current outcome of each hook run.
     outcomes: watch::Receiver<Vec<Outcome>>,
-    /// Whether the record has appeared in the watch cache.
+    /// Whether the recovery's MysqlFailover has appeared in the watch cache.
     listed: bool,
     task: Task,
 }
@@ -92,7 +92,8 @@ impl Hooks {
         }
     }
 
-    /// Processes the records from the watch cache. Another process may have written them, or left hook runs unfinished.
+    /// Runs the hooks of the MysqlFailover records in the watch cache. Another process may have written them, or left
+    /// hook runs unfinished.
     pub(crate) fn observe(&self, objects: &Objects) {
         let refused = self.refused(objects);
         let open = records::hooks::open(&objects.records, &self.context.key.name);
@@ -178,7 +179,7 @@ impl Hooks {
     }
 }
 
-/// Returns the indexes of the runs for the event `on` that block the recovery and can veto it.
+/// Returns the indexes of the hook runs for the event `on` that block the recovery and can veto it.
 fn blocking_runs(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
     let blocks = |(_, run): &(usize, &Run)| run.on == on && hook::gates(&desired.policy.hooks, run);
     runs.iter().enumerate().filter(blocks).map(|(index, _)| index).collect()

@@ -54,7 +54,8 @@ const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which a standby checks whether it has become the leader.
 const STANDBY_POLL: Duration = Duration::from_millis(500);
 
-/// Inputs of the route tasks, and of other tasks that only react to a cluster's spec and view.
+/// Inputs of the tasks that maintain client routes, and of other tasks that only react to a cluster's spec and the
+/// engine's view of it.
 #[derive(Clone)]
 pub(crate) struct RouteContext {
     pub(crate) shared: Shared,
@@ -63,7 +64,7 @@ pub(crate) struct RouteContext {
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// Configured route, with the servers to which it should point.
+/// A configured DNS name, proxy, Consul key or replica Service, with the servers to which it should point.
 #[derive(Debug, Clone, PartialEq)]
 enum Route {
     Dns { spec: DnsRoute, to: ServerAddr, epoch: Epoch },
@@ -88,10 +89,10 @@ impl Route {
     }
 }
 
-/// Current problems, by route name.
+/// Errors that currently prevent route updates, by route name.
 type Problems = BTreeMap<String, Problem>;
 
-/// Route tasks of one cluster.
+/// Tasks that maintain the DNS name, proxies, Consul keys and replica Service of one cluster.
 pub(crate) struct Routes {
     problems: watch::Receiver<Problems>,
     _tasks: [Task; 2],
@@ -104,7 +105,7 @@ impl Routes {
         Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender)))] }
     }
 
-    /// Returns the first problem, in order of route name.
+    /// Returns the error of the first route that cannot be updated, in order of route name.
     pub(crate) fn problem(&self) -> Option<Problem> {
         self.problems.borrow().values().next().cloned()
     }
@@ -227,7 +228,7 @@ fn groups(spec: &ProxySqlRoute, view: &ClusterView) -> Vec<proxysql::Group> {
     writer.into_iter().chain(readers).map(|(id, members)| proxysql::Group { id, members }).collect()
 }
 
-/// Task that maintains one route.
+/// Task that keeps one DNS name, proxy, Consul key or replica Service pointing to its servers.
 struct RouteController {
     context: RouteContext,
     name: String,
@@ -269,7 +270,8 @@ impl RouteController {
         limit.min(self.context.shared.leadership_left())
     }
 
-    /// Updates a route if the cluster may. Returns whether anything changed.
+    /// Points a route to its servers, if the installation allows it and no other cluster holds it. Returns whether
+    /// anything changed.
     async fn reconcile(&mut self, route: &Route) -> Result<bool, Problem> {
         let (access, key, slots) = (self.context.shared.routes.clone(), self.context.key.clone(), route.slots());
         slots.iter().try_for_each(|(slot, _)| access.check_allowed(&key, slot))?;

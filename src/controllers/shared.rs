@@ -53,7 +53,8 @@ pub(crate) struct Shared {
     pub(crate) traces: Traces,
     pub(crate) owners: Owners,
     pub(crate) routes: RouteAccess,
-    /// Set for the tasks that act on the servers of one cluster. They lead only while that cluster owns its topology.
+    /// Topology ownership of one cluster. Set for the tasks that act on its servers, which count as the leader only
+    /// while that cluster owns its topology.
     pub(crate) ownership: Option<watch::Receiver<Ownership>>,
 }
 

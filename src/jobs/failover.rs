@@ -1,5 +1,5 @@
-//! Implements `baton job failover`. The Job acquires the executor lease on a record that the operator delegated to it,
-//! executes or completes that failover, and exits. Its log lists each step of the failover.
+//! Implements `baton job failover`. The Job acquires the executor lease on a MysqlFailover record that the operator
+//! delegated to it, executes or completes that failover, and exits. Its log lists each step of the failover.
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,10 +47,10 @@ use crate::{
     telemetry::metrics::{Metrics, MetricsError},
 };
 
-/// Polling interval for a record that the operator has not delegated yet.
+/// Polling interval for a MysqlFailover that the operator has not delegated to this Job yet.
 const FAST_POLL: Duration = Duration::from_millis(100);
-/// Slower polling interval for a record that is still not delegated after `FAST_POLL_MS`, for example because the failover
-/// is waiting for servers.
+/// Slower polling interval for a MysqlFailover that is still not delegated after `FAST_POLL_MS`, for example because
+/// the failover is waiting for servers.
 const SLOW_POLL: Duration = Duration::from_secs(1);
 /// Duration of the fast polling, in milliseconds.
 const FAST_POLL_MS: u64 = 10_000;
@@ -62,7 +62,7 @@ const EVENT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Configuration of one failover Job.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Namespace of the MysqlCluster and the record.
+    /// Namespace of the MysqlCluster and the MysqlFailover.
     pub namespace: String,
     /// Name of the MysqlFailover record.
     pub record: String,
@@ -75,7 +75,7 @@ pub struct Settings {
 /// Result of a Job that exited normally.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JobOutcome {
-    /// The Job executed the recovery to its end. Holds the final state of the record.
+    /// The Job executed the recovery to its end. Holds the recovery's final state.
     Carried(Box<Recovery>),
     /// The Job had nothing to do, for the given reason.
     Idle(String),
@@ -87,10 +87,10 @@ pub enum JobError {
     /// The Kubernetes client configuration is missing or invalid.
     #[error("failed to configure the Kubernetes client: {0}")]
     Kubernetes(String),
-    /// The MysqlCluster, the record or a Secret cannot be read.
+    /// The MysqlCluster, the MysqlFailover or a Secret cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The record cannot be read, or its executor lease cannot be acquired.
+    /// The MysqlFailover cannot be read, or its executor lease cannot be acquired.
     #[error(transparent)]
     Journal(#[from] JournalError),
     /// The executor lease expired or was lost, so another executor continues the recovery.
@@ -129,7 +129,7 @@ pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     result
 }
 
-/// Reads the record's cluster and its Secrets. Retries while the API server is unavailable.
+/// Reads the MysqlCluster of this Job's failover, and its Secrets. Retries while the API server is unavailable.
 async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
     let backoff = ConstantBuilder::new().with_delay(FAST_POLL).with_max_times(ATTEMPTS - 1);
     let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
@@ -164,7 +164,7 @@ async fn work(
         switchovers: Switchovers::new(client, &key.namespace),
         operations: None,
         routing: routed,
-        // The operator runs the hooks, based on the progress in the record.
+        // The operator, not this Job, runs the hooks, based on the progress in the MysqlFailover.
         hooks: None,
         leadership: Arc::new(LeaseExpiry(until)),
         jobs: None,
@@ -191,12 +191,12 @@ async fn work(
     Ok(JobOutcome::Carried(Box::new(executor.execute(recovery).await?)))
 }
 
-/// Returns the pause before the next read of the record, given the time waited so far in milliseconds.
+/// Returns the pause before the next read of the MysqlFailover, given the time waited so far in milliseconds.
 fn pause(waited_ms: u64) -> Duration {
     if waited_ms < FAST_POLL_MS { FAST_POLL } else { SLOW_POLL }
 }
 
-/// Acquires and renews the executor lease on the record.
+/// Acquires and renews the executor lease on the MysqlFailover.
 struct LeaseClient {
     journal: Records,
     record: String,
@@ -206,7 +206,7 @@ struct LeaseClient {
 }
 
 impl LeaseClient {
-    /// Waits until the operator delegates the record to this Job, and acquires the executor lease. The inner `Err` is
+    /// Waits until the operator delegates the failover to this Job, and acquires the executor lease. The inner `Err` is
     /// the reason why the Job has nothing to do.
     async fn acquire(
         &self,

@@ -82,14 +82,15 @@ fn created(object: &impl ResourceExt) -> String {
     object.creation_timestamp().map(|time| time.0.to_string()).unwrap_or_default()
 }
 
-/// Logs the entries that were added and removed between two versions of an object. `None`: the object does not exist.
+/// Logs the audit entries that were added and removed between two versions of an object. `None` means that the object
+/// does not exist.
 pub(crate) fn log_change<K: Audited>(before: Option<&DeserializeGuard<K>>, after: Option<&DeserializeGuard<K>>) {
     let [before, after] = [before, after].map(|object| object.and_then(|object| object.0.as_ref().ok()));
     log_missing(before, after, "audit entry removed");
     log_missing(after, before, "audit entry added");
 }
 
-/// Logs the entries of `object` that `other` lacks.
+/// Logs the audit entries of `object` that `other` lacks.
 fn log_missing<K: Audited>(object: Option<&K>, other: Option<&K>, message: &str) {
     let Some(object) = object else { return };
     let (cluster, entries) = object.entries();

@@ -114,7 +114,7 @@ pub async fn change(
     }
 }
 
-/// Acknowledges a recovery on behalf of the user `user` by annotating its `MysqlFailover`.
+/// Acknowledges a recovery on behalf of `user` by annotating its `MysqlFailover`.
 ///
 /// # Errors
 /// [`CallError`].

@@ -151,8 +151,8 @@ impl<C: Clock> Elector<C> {
             let mut effect = self.step(input);
             if !ending && end.is_cancelled() && !matches!(effect, Effect::Stop(_)) {
                 ending = true;
-                // The pending request is discarded. The state machine treats it as sent and unanswered, which is always
-                // safe.
+                // The pending Lease request is discarded. The state machine treats it as sent and unanswered, which is
+                // always safe.
                 effect = self.step(Input::Shutdown);
             }
             input = match effect {
@@ -171,8 +171,8 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Passes `input` to the state machine and publishes the new leadership state. This happens before the returned
-    /// effect is performed.
+    /// Passes `input` to the election state machine and publishes the new leadership state. This happens before the
+    /// returned action, such as a Lease request, is performed.
     fn step(&mut self, input: Input) -> Effect {
         let effect = self.machine.step(self.clock.now(), input);
         let lease = self.machine.lease();
@@ -225,7 +225,7 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Performs one request, with a timeout of one retry period.
+    /// Performs one Lease request, with a timeout of one retry period.
     async fn call(&mut self, effect: Effect) -> Result<Input, CallError> {
         let limit_ms = self.settings.timing.retry_ms();
         let (reads, replaces) = (matches!(effect, Effect::Get), matches!(effect, Effect::Replace { .. }));

@@ -19,7 +19,7 @@ pub(crate) fn is_valid(name: &str) -> bool {
     name.len() <= NAME_LEN_MAX && name.split('.').all(is_label)
 }
 
-/// The error message for a name that is not valid.
+/// Returns the error message for an invalid Kubernetes object name.
 pub(crate) fn refusal(name: &str) -> String {
     let name: String = name.chars().take(NAME_LEN_MAX).collect();
     format!("{name:?} is not a valid Kubernetes object name; use only lowercase letters, digits, '-' and '.'")
@@ -31,7 +31,7 @@ fn first_invalid<'a>(references: impl IntoIterator<Item = Reference<'a>>) -> Opt
     Some(format!("{field}: {}", refusal(name)))
 }
 
-/// The error message for the first invalid name in a hook.
+/// Returns the error message for the first invalid object name in a hook.
 pub(crate) fn invalid_in_hook(hook: &Hook) -> Option<String> {
     let job = hook.job.as_ref();
     let own = [
@@ -57,7 +57,8 @@ pub(crate) fn invalid_in_hook(hook: &Hook) -> Option<String> {
     first_invalid(own.into_iter().chain(env).chain(env_from))
 }
 
-/// The error message for the first invalid name in a spec. The Secrets of `credentials` and `tls` are checked when they are read.
+/// Returns the error message for the first invalid object name in a spec. The Secrets of `credentials` and `tls` are
+/// checked when they are read.
 pub(crate) fn invalid_in(spec: &MysqlClusterSpec) -> Option<String> {
     let (routing, export) = (spec.routing.as_ref(), spec.failover.export.as_ref());
     let own = [

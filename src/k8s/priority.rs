@@ -86,7 +86,7 @@ impl Class {
     }
 }
 
-/// The permits of one namespace.
+/// Permits that limit the concurrent API requests for one namespace.
 #[derive(Debug)]
 struct Share {
     writes: Semaphore,
@@ -114,7 +114,7 @@ impl Default for PriorityLayer {
 }
 
 impl PriorityLayer {
-    /// The permits of the namespace in a request path.
+    /// Returns the request permits of the namespace that the URL path names.
     fn share(&self, path: &str) -> Arc<Share> {
         let namespace = path.split('/').skip_while(|segment| *segment != "namespaces").nth(1).unwrap_or_default();
         let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);

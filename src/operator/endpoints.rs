@@ -28,7 +28,7 @@ pub(super) struct Endpoints {
     pub(super) backend: ApiBackend,
 }
 
-/// Returns the unauthenticated, read-only routes for kubelet probes, proxies and the kubectl plugin.
+/// Returns the unauthenticated, read-only HTTP routes for kubelet probes, proxies and the kubectl plugin.
 pub(super) fn open(endpoints: &Endpoints) -> Router {
     let checks = Router::new()
         .route("/clusters/{namespace}/{name}/primary/{server}", get(health_checks::primary))
@@ -42,7 +42,8 @@ pub(super) fn open(endpoints: &Endpoints) -> Router {
         .merge(live::routes(endpoints.backend.clone()))
 }
 
-/// Returns the open routes plus `/metrics`. Only the metrics port uses them, so a NetworkPolicy can restrict scraping.
+/// Returns the unauthenticated HTTP routes plus `/metrics`. Only the metrics port uses them, so a NetworkPolicy can
+/// restrict scraping.
 pub(super) fn open_with_metrics(endpoints: &Endpoints) -> Router {
     open(endpoints).merge(Router::new().route("/metrics", get(scrape)).with_state(endpoints.clone()))
 }

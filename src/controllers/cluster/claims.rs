@@ -5,7 +5,7 @@
 //! loser is not managed at all, because two policies on one server would undo each other, and it owns nothing.
 //!
 //! These ownership claims never cross namespaces, because a user can write anything into a spec. Between namespaces,
-//! [`super::ownership`] and `route_claims` decide from what the servers and the proxies report.
+//! [`super::ownership`] and `controllers::routing::ownership` decide from what the servers and the proxies report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use crate::core::{
     report::reason::Reason,
 };
 
-/// The condition reason of an object whose server or topology belongs to another object.
+/// Condition reason of a `MysqlCluster` whose server or topology belongs to another `MysqlCluster`.
 pub(super) const DUPLICATE_SERVER: &str = "DuplicateServer";
 
 /// The cluster name, servers and routes that one `MysqlCluster` asks to own.
@@ -34,7 +34,8 @@ pub struct Claimant {
     pub cluster_name: String,
     /// Addresses of the servers that the spec lists or selects.
     pub servers: BTreeSet<ServerAddr>,
-    /// Routes of the cluster, each identified by a name that must be unique in the namespace.
+    /// Client routes of the cluster, such as Services and DNS names. Each has a name that must be unique in the
+    /// namespace.
     pub routes: BTreeSet<String>,
 }
 
@@ -46,7 +47,7 @@ pub enum Duplicate {
     Name {
         /// Cluster name.
         name: String,
-        /// Object that owns the name.
+        /// `MysqlCluster` that owns the name.
         owner: ClusterKey,
     },
     /// Another object owns one of the servers.
@@ -54,7 +55,7 @@ pub enum Duplicate {
     Server {
         /// Server address.
         server: ServerAddr,
-        /// Object that owns the server.
+        /// `MysqlCluster` that owns the server.
         owner: ClusterKey,
     },
     /// Another object owns one of the routes: a Service, DNS name, proxy target or Consul key.
@@ -62,7 +63,7 @@ pub enum Duplicate {
     Route {
         /// Name of the route.
         route: String,
-        /// Object that owns the route.
+        /// `MysqlCluster` that owns the route.
         owner: ClusterKey,
     },
 }
@@ -79,8 +80,8 @@ impl Duplicate {
     }
 }
 
-/// Grants ownership by age within each namespace, as if no object owned anything yet. Returns the rejected objects with
-/// the reason.
+/// Grants names, servers and routes to the oldest `MysqlCluster` of each namespace that asks for them, as if none owned
+/// anything yet. Returns the rejected objects with the reason.
 #[must_use]
 pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
     let mut by_age: Vec<_> = claimants.iter().collect();
@@ -127,23 +128,24 @@ pub struct Claims {
 #[derive(Debug, Default)]
 struct Namespace {
     claimants: BTreeMap<ClusterKey, Claimant>,
-    /// The objects that the operator manages according to their status. The status preserves ownership across an
-    /// operator restart, and makes all operator replicas agree.
+    /// The `MysqlCluster` objects that the operator manages according to their status. The status preserves ownership
+    /// across an operator restart, and makes all operator replicas agree.
     managed: BTreeSet<ClusterKey>,
-    /// The rejected objects. Cached, because every object repeats its ownership claim every few seconds.
+    /// The `MysqlCluster` objects that lost an ownership conflict. Cached, because every object repeats its ownership
+    /// claim every few seconds.
     rejected: BTreeMap<ClusterKey, Duplicate>,
 }
 
 /// Order in which objects are granted their names, servers and routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Precedence {
-    /// The object is managed and owns everything that it asks for.
+    /// The `MysqlCluster` is managed and owns the name, servers and routes that it asks for.
     Holder,
-    /// The object is managed and has just changed what it asks for.
+    /// The `MysqlCluster` is managed and has just changed the name, servers or routes that it asks for.
     ChangedHolder,
-    /// The object is managed according to its status, but owns nothing in this process.
+    /// The `MysqlCluster` is managed according to its status, but owns no name, server or route in this process.
     Recorded,
-    /// The object is not managed.
+    /// The operator does not manage the `MysqlCluster` yet.
     Applicant,
 }
 
@@ -218,7 +220,8 @@ impl Claims {
         }
     }
 
-    /// Returns a receiver that is notified whenever the rejected objects, or the reasons, change.
+    /// Returns a receiver that is notified whenever a `MysqlCluster` enters or leaves an ownership conflict, or its
+    /// conflict changes.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()

@@ -24,11 +24,11 @@ const PEM_MAX: usize = 256 * 1024;
 /// The Secrets of a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Secrets {
-    /// `credentials.secretName`.
+    /// Secret that `credentials.secretName` names.
     pub credentials: Loaded,
-    /// `tls.caSecretName`.
+    /// Secret that `tls.caSecretName` names.
     pub ca: Option<Loaded>,
-    /// `tls.clientSecretName`.
+    /// Secret that `tls.clientSecretName` names.
     pub client: Option<Loaded>,
 }
 

@@ -1,6 +1,6 @@
-//! Failpoints before and after each external effect, at which a test can make this process kill or freeze itself. A
-//! signal from outside could not be timed that precisely. Failpoints do nothing unless the `testing` feature is
-//! enabled.
+//! Failpoints before and after each action on MySQL or the API server, at which a test can make this process kill or
+//! freeze itself. A signal from outside could not be timed that precisely. Failpoints do nothing unless the `testing`
+//! feature is enabled.
 
 use std::{
     process::Command,
@@ -11,7 +11,7 @@ use std::{
 /// before:Claim`, and fires once.
 const VARIABLE: &str = "BATON_STRIKE";
 
-/// Runs `effect` between the failpoints `before:WHAT` and `after:WHAT`.
+/// Awaits `effect` between the failpoints `before:NAME` and `after:NAME`.
 pub(crate) async fn passing<T>(name: &str, effect: impl Future<Output = T>) -> T {
     trigger("before", name);
     let done = effect.await;
@@ -29,7 +29,7 @@ fn trigger(when: &str, name: &str) {
     }
 }
 
-/// Returns the signal of the first line for `point`, and removes that line from the file.
+/// Returns the signal of the first line for the failpoint `point`, and removes that line from the failpoint file.
 fn take_signal(file: &str, point: &str) -> Option<String> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);

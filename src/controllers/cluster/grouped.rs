@@ -13,12 +13,13 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::core::model::id::ClusterKey;
 
-/// The size above which the changes of a group are batched. A cluster normally has far fewer objects.
+/// Number of objects of one kind in one cluster above which their changes are batched. A cluster normally has far
+/// fewer.
 const LARGE: usize = 500;
-/// Shortest time between two reports of a large group.
+/// Shortest time between two change reports for a cluster that has more than `LARGE` objects of one kind.
 const BATCH: Duration = Duration::from_millis(500);
 
-/// The groups as they were last reported.
+/// Objects of one kind, grouped by cluster, as they were last reported.
 #[derive(Debug, Default)]
 pub(super) struct Grouped {
     reported: BTreeMap<ClusterKey, Reported>,
@@ -36,7 +37,8 @@ struct Reported {
 }
 
 impl Grouped {
-    /// Returns the groups that have changed since the last call. A cluster whose last object is gone has an empty group.
+    /// Returns all objects of each cluster whose objects have changed since the last call. The list is empty for a
+    /// cluster whose last object is gone.
     pub(super) fn changes<'a, K: Resource + Clone + 'a>(
         &mut self,
         found: impl Iterator<Item = &'a DeserializeGuard<K>>,
@@ -99,7 +101,7 @@ mod tests {
         serde_json::from_value(json!({ "metadata": metadata })).unwrap()
     }
 
-    /// The namespace and size of each changed group.
+    /// Returns the namespace and the number of objects of each cluster whose objects have changed.
     fn changes(grouped: &mut Grouped, objects: &[DeserializeGuard<ConfigMap>]) -> Vec<String> {
         let changes = grouped.changes(objects.iter(), |_| "shop");
         changes.iter().map(|(key, group)| format!("{} {}", key.namespace, group.len())).collect()

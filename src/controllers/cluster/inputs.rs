@@ -40,7 +40,7 @@ pub(crate) struct ClusterResources {
     pub(crate) desired: Option<Arc<validate::Desired>>,
     /// Reason why the current version of the MysqlCluster was rejected.
     pub(crate) refusal: Option<Refusal>,
-    /// Records, switchovers and operations of the cluster.
+    /// MysqlFailover, MysqlSwitchover and MysqlOperation objects of the cluster.
     pub(crate) objects: Objects,
 }
 
@@ -76,7 +76,7 @@ impl Objects {
         self.records.is_empty() && self.switchovers.is_empty() && self.operations.is_empty()
     }
 
-    /// Checks by pointer comparison whether none of the three lists has been replaced.
+    /// Checks by pointer comparison whether the lists of failovers, switchovers and operations are all unchanged.
     pub(crate) fn same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.records, &other.records)
             && Arc::ptr_eq(&self.switchovers, &other.switchovers)
@@ -84,12 +84,12 @@ impl Objects {
     }
 }
 
-/// Converts the objects into the engine's history of recoveries and pending requests.
+/// Converts a cluster's objects into the engine's history of recoveries and pending user requests.
 pub(crate) fn history(objects: &Objects, key: &ClusterKey) -> History {
     history_at(objects, key, Timestamp::now())
 }
 
-/// Builds the engine's history as of the time `now`.
+/// Builds the engine's history of recoveries and pending user requests as of the time `now`.
 pub(crate) fn history_at(objects: &Objects, key: &ClusterKey, now: Timestamp) -> History {
     let Objects { records, switchovers, operations } = objects;
     let read = records::history::history(records, &key.name, now);

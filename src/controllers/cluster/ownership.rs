@@ -31,37 +31,38 @@ use crate::{
     core::model::id::{ClusterKey, ServerAddr},
 };
 
-/// Longest wait of a new object for the first probes of an older object.
+/// Longest time that a new `MysqlCluster` waits for the first probe results of an older one, which may have the same
+/// servers.
 const FIRST_PROBES: Duration = Duration::from_secs(3);
-/// Longest wait for those first probes if the object's status reported a conflict when this process started.
+/// Replaces `FIRST_PROBES` for a `MysqlCluster` whose status reported an ownership conflict when this process started.
 const FIRST_PROBES_AFTER_CONFLICT: Duration = Duration::from_secs(30);
 
 /// Ownership state of a `MysqlCluster`, which decides whether it may act on its servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ownership {
-    /// Not decided yet. The object takes no action and writes no status.
+    /// Topology ownership is not decided yet. The `MysqlCluster` takes no action and writes no status.
     Pending,
-    /// The probes found no primary and no conflict. The object writes its status and takes no action.
+    /// The probes found no primary and no ownership conflict. The `MysqlCluster` writes its status and takes no action.
     NoPrimary,
-    /// The object owns its topology.
+    /// The `MysqlCluster` owns its replication topology.
     Owner,
-    /// Another object owns the topology.
+    /// Another `MysqlCluster` owns the replication topology.
     Conflict(Conflict),
 }
 
-/// The reason why an object does not own its topology.
+/// The reason why a `MysqlCluster` does not own its replication topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// The object that owns the topology.
+    /// The `MysqlCluster` that owns the topology.
     pub owner: ClusterKey,
-    /// A server that both objects reach, at this object's address for it.
+    /// A server that both `MysqlCluster` objects reach, at the address that the losing one uses.
     pub server: ServerAddr,
-    /// The `server_uuid` of that server, or `server-id:N` on MariaDB.
+    /// The `server_uuid` of the shared server, or `server-id:N` on MariaDB.
     pub uuid: String,
 }
 
 impl Conflict {
-    /// The reason and message for the object's conditions.
+    /// Returns the condition reason and message that report this conflict.
     #[must_use]
     pub fn problem(&self) -> Problem {
         let Self { owner, server, uuid } = self;
@@ -73,38 +74,40 @@ impl Conflict {
     }
 }
 
-/// Current view of one cluster's engine, as far as it affects topology ownership.
+/// The part of one cluster's state that decides topology ownership, as its engine reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observed {
     /// The cluster's servers.
     pub footprint: Footprint,
     /// A recovery is running.
     pub recovering: bool,
-    /// The cluster has a recovery record or a user's request, which must be processed even without a primary.
+    /// The cluster has a `MysqlFailover` record or a requested failover, switchover or operation, which must be
+    /// processed even without a primary.
     pub has_work: bool,
 }
 
-/// The ownership of all objects of this operator installation. Clones share their state.
+/// Registry of which `MysqlCluster` owns which replication topology. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Owners(Arc<Mutex<Registry>>);
 
 #[derive(Debug, Default)]
 struct Registry {
     entries: BTreeMap<ClusterKey, Entry>,
-    /// The objects that have a server with each identity, so that an object is not compared with all others.
+    /// The `MysqlCluster` objects that have a server with each identity, so that one need not be compared with all
+    /// others.
     by_identity: BTreeMap<Identity, BTreeSet<ClusterKey>>,
-    /// Incremented by every change that can affect a decision.
+    /// Incremented by every change that can affect an ownership decision.
     version: u64,
 }
 
 #[derive(Debug)]
 struct Entry {
-    /// `None` if the object is deleted or has never been readable.
+    /// Precedence and initial status of the `MysqlCluster`. `None` if it is deleted or has never been readable.
     object: Option<Object>,
-    /// `None` until the engine reports.
+    /// Servers and recovery state of the cluster. `None` until its engine has reported them.
     observed: Option<Observed>,
     ownership: watch::Sender<Ownership>,
-    /// The registry version of the last decision.
+    /// The registry version at which this cluster's ownership was last decided.
     decided_at: u64,
     /// The registry version at which the object first reached each of its servers. It is 0 for a server that the object
     /// owned before this process started.
@@ -115,13 +118,14 @@ struct Entry {
 struct Object {
     rank: Rank,
     registered: Instant,
-    /// The status reported a conflict when this process first read the object.
+    /// The `MysqlCluster` status reported an ownership conflict when this process first read it.
     had_conflict: bool,
-    /// The servers that the object owned according to that status, and that have not answered this process yet.
+    /// The servers that the `MysqlCluster` owned according to its first-read status, and that have not answered this
+    /// process yet.
     recorded: BTreeSet<ServerAddr>,
 }
 
-/// The precedence of an object: the smallest rank owns the topology.
+/// The precedence of a `MysqlCluster`: the one with the smallest rank owns the topology.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     created: Timestamp,
@@ -171,7 +175,7 @@ impl Entry {
         rank(self, other) < rank(other, self)
     }
 
-    /// Updates `reached_at` for a new footprint.
+    /// Records the registry version at which the cluster first reached each of its servers.
     fn note_reached(&mut self, observed: Option<&Observed>, version: u64) {
         let before = std::mem::take(&mut self.reached_at);
         for (addr, identity) in observed.iter().flat_map(|now| now.footprint.servers()) {
@@ -187,14 +191,14 @@ impl Owners {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Subscribes to the ownership of one object.
+    /// Subscribes to the topology ownership of one `MysqlCluster`.
     #[must_use]
     pub fn subscribe(&self, key: &ClusterKey) -> watch::Receiver<Ownership> {
         self.lock().entries.entry(key.clone()).or_default().ownership.subscribe()
     }
 
-    /// Registers a new or changed object. An object that its status shows as the owner may act immediately, so that an
-    /// operator restart does not delay a failover.
+    /// Registers a new or changed `MysqlCluster`. One that its status shows as the topology's owner may act
+    /// immediately, so that an operator restart does not delay a failover.
     pub(super) fn register(&self, key: &ClusterKey, cluster: &MysqlCluster) {
         let status = cluster.status.as_ref();
         let rank = Rank {
@@ -221,7 +225,7 @@ impl Owners {
         registry.version += 1;
     }
 
-    /// Removes a deleted object. It stops acting before another object can take over.
+    /// Removes a deleted `MysqlCluster`. It stops acting before another one can take over its topology.
     pub(super) fn remove(&self, key: &ClusterKey) {
         let mut registry = self.lock();
         registry.set(key, Ownership::Pending);
@@ -239,8 +243,8 @@ impl Owners {
         registry.set(key, Ownership::Pending);
     }
 
-    /// Stores what the engine of an object knows and decides its ownership. Must be called periodically, because the result
-    /// also depends on the other objects and on time.
+    /// Stores the servers and recovery state of a `MysqlCluster`, and decides whether it owns its topology. Must be
+    /// called periodically, because the result also depends on the other clusters and on time.
     pub fn report(&self, key: &ClusterKey, observed: &Observed) {
         let mut registry = self.lock();
         registry.store(key, Some(observed));
@@ -273,14 +277,15 @@ impl Registry {
         self.version += 1;
     }
 
-    /// The other objects that have a server with the identity of one of this object's servers.
+    /// Returns the other `MysqlCluster` objects that have a server with the same identity as a server of `key`.
     fn neighbors(&self, key: &ClusterKey) -> BTreeSet<&ClusterKey> {
         let observed = self.entries.get(key).and_then(|entry| entry.observed.as_ref());
         let identities = observed.into_iter().flat_map(|observed| observed.footprint.identities());
         identities.filter_map(|identity| self.by_identity.get(identity)).flatten().filter(|it| *it != key).collect()
     }
 
-    /// The conflict that `owner` causes for `key`. An object that is in conflict itself causes none.
+    /// Returns the ownership conflict that the cluster `owner` causes for `key`. A cluster that is in conflict itself
+    /// causes none.
     fn conflict(&self, key: &ClusterKey, owner: &ClusterKey) -> Option<Conflict> {
         let (own, other) = (self.entries.get(key)?, self.entries.get(owner)?);
         let foreign = key.namespace != owner.namespace;
@@ -311,7 +316,7 @@ impl Registry {
                 if self.entries.get(key).is_some_and(|entry| entry.conflict_owner().is_some()) {
                     self.set(key, Ownership::Pending);
                 }
-                // Younger objects stop before this one starts.
+                // Stop the clusters that lose their topology to this one before this one starts to act.
                 let others = self.neighbors(key).into_iter();
                 let losers: Vec<_> = others.filter_map(|it| Some((it.clone(), self.conflict(it, key)?))).collect();
                 for (loser, conflict) in losers {
@@ -327,7 +332,7 @@ impl Registry {
         }
     }
 
-    /// The ownership of an object that has no conflict at the moment.
+    /// Returns the ownership state of a `MysqlCluster` that has no conflict at the moment.
     fn uncontested(&self, key: &ClusterKey) -> Ownership {
         let Some(entry) = self.entries.get(key) else { return Ownership::Pending };
         let Some((object, observed)) = entry.object.as_ref().zip(entry.observed.as_ref()) else {

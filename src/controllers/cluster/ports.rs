@@ -1,4 +1,5 @@
-//! Implements the engine's ports for one cluster: MySQL sessions, records, routing, leadership and the clock.
+//! Implements the engine's ports for one cluster: MySQL sessions, MysqlFailover records, routing, leadership and the
+//! clock.
 
 use std::sync::{
     Arc,
@@ -51,15 +52,15 @@ pub(crate) struct ClusterPorts {
     pub(crate) servers: Arc<MysqlServers>,
     pub(crate) records: Records,
     pub(crate) switchovers: Switchovers,
-    /// `None` in a failover Job, because only the operator executes MysqlOperation objects.
+    /// Status writer for MysqlOperation objects. `None` in a failover Job, because only the operator executes them.
     pub(crate) operations: Option<Operations>,
-    /// Holds `None` if the cluster has no primary Service.
+    /// Manager of the primary Service. Holds `None` if the cluster has no such Service.
     pub(crate) routing: watch::Receiver<Option<Arc<Routing>>>,
-    /// `None` in a failover Job, because only the operator runs hooks.
+    /// Hook runner of the cluster. `None` in a failover Job, because only the operator runs hooks.
     pub(crate) hooks: Option<Hooks>,
     /// Source of the permission to act: the operator's Lease, or a Job's executor lease.
     pub(crate) leadership: Arc<dyn Leadership>,
-    /// `None` if this process does not delegate failovers to Jobs.
+    /// Factory for failover Jobs. `None` if this process does not delegate failovers to Jobs.
     pub(crate) jobs: Option<FailoverJobs>,
     pub(crate) clock: SystemClock,
     pub(crate) metrics: Arc<Metrics>,
@@ -135,7 +136,7 @@ impl std::fmt::Debug for ClusterPorts {
 }
 
 impl ClusterPorts {
-    /// Notifies the hooks and the telemetry that the record was written.
+    /// Notifies the hooks and the telemetry that the recovery's MysqlFailover record was written.
     fn written(&self, recovery: &Recovery) {
         if let Some(hooks) = &self.hooks {
             hooks.recorded(recovery);
@@ -183,14 +184,14 @@ impl Journal for ClusterPorts {
     async fn history(&self) -> Result<History, JournalError> {
         let (records, switchovers) = futures::try_join!(self.records.all(), self.switchovers.all())?;
         let objects = Objects { records: Arc::new(records), switchovers: Arc::new(switchovers), ..Objects::default() };
-        // Operations are not listed, because that would delay the failover.
+        // Do not list MysqlOperation objects from the API server, because that would delay the failover.
         Ok(History { operations: None, ..inputs::history(&objects, self.records.key()) })
     }
 
     async fn claim(&self, name: &str, executor: &str, over: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         let recovery = passing("TakeOver", Box::pin(self.records.claim(name, executor, over))).await?;
         if let Some(over) = over {
-            // The Job may have changed the endpoints, so drop the cached routing state.
+            // The failover Job may have changed the endpoints of the primary Service, so drop the cached routing state.
             let routing = self.routing.borrow().clone();
             if let Some(routing) = routing {
                 routing.forget().await;

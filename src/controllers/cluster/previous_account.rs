@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::validate::Account;
 use crate::api::MysqlClusterSpec;
 
-/// An account, with the last spec under which it was the current one.
+/// A MySQL account, with the last spec under which it was the current one.
 struct Use {
     account: Account,
     secret: String,
@@ -42,7 +42,7 @@ pub(super) struct PreviousAccount {
 }
 
 impl PreviousAccount {
-    /// Records the current account. Returns the previous one if it may be used with this spec.
+    /// Records the current MySQL account. Returns the previous one if it may be used with this spec.
     pub(super) fn update(&mut self, account: &Account, spec: &MysqlClusterSpec) -> Option<Account> {
         let now = Use::new(account, spec);
         if let Some(replaced) = self.current.take().filter(|last| !last.has_account(account)) {
@@ -58,7 +58,7 @@ impl PreviousAccount {
 mod tests {
     use super::*;
 
-    /// Applies each Secret name, user and host in turn. Returns the user that is tried second after each.
+    /// Applies each Secret name, user and host in turn. Returns the fallback MySQL user after each of them.
     fn fallbacks(steps: &[(&str, &str, &str)]) -> Vec<Option<String>> {
         let mut previous = PreviousAccount::default();
         let step = |(secret, user, host): &(&str, &str, &str)| {

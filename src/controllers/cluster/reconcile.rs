@@ -92,7 +92,7 @@ struct Pods {
     mirror: Mirror<Pod>,
     /// The last watch event was an error, and it has been logged.
     failing: bool,
-    /// Message of a list error (400 or 403) that retrying will not fix.
+    /// Message of a failed pod list (400 or 403) that retrying will not fix.
     refused: Option<String>,
 }
 
@@ -128,7 +128,7 @@ pub struct Reconciler {
     last_sent: Option<Fingerprint>,
     /// The last validation succeeded. Only a valid object claims a name, servers and routes.
     valid: bool,
-    /// The engine is running with this or an earlier version of the object.
+    /// The engine is running with this or an earlier version of the `MysqlCluster`.
     in_force: bool,
     /// The conflict for which the last ownership claim was rejected.
     duplicate: Option<Duplicate>,

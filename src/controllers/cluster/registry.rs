@@ -32,7 +32,7 @@ pub(crate) struct ClusterHandle {
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
     queries: mpsc::Sender<StateRequest>,
     pub(crate) resources: watch::Receiver<ClusterResources>,
-    /// Cluster state that the task published after its latest pass.
+    /// Cluster state that the cluster's task published after its latest reconcile pass.
     pub(crate) published: watch::Receiver<Option<Arc<ClusterState>>>,
 }
 
@@ -56,7 +56,7 @@ impl ClusterRegistry {
         handles.insert(key.clone(), handle);
     }
 
-    /// Removes a cluster from the lists of the API.
+    /// Removes a cluster's handle, so that the HTTP API no longer lists it as managed.
     pub(crate) fn close(&self, key: &ClusterKey) {
         self.handles.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
@@ -67,8 +67,8 @@ impl ClusterRegistry {
         handles.get(key).filter(|handle| handle.view.has_changed().is_ok()).cloned()
     }
 
-    /// Marks a cluster as rejected, so that lists are complete without it, and stores its last known resources. `None`
-    /// removes the mark.
+    /// Marks a cluster as rejected, so that the HTTP API's cluster lists count as complete without it, and stores its
+    /// last known resources. `None` removes the mark.
     pub(crate) fn refuse(&self, key: &ClusterKey, refused: Option<ClusterResources>) {
         let mut all = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         match refused {
@@ -109,7 +109,7 @@ impl ClusterHandle {
         Self { view, queries, resources, published: watch::channel(None).1 }
     }
 
-    /// Adds the channel on which the task publishes its state.
+    /// Adds the channel on which the cluster's task publishes the cluster state.
     pub(crate) fn publishing(self, published: watch::Receiver<Option<Arc<ClusterState>>>) -> Self {
         Self { published, ..self }
     }

@@ -31,7 +31,8 @@ use crate::{
 
 /// Maximum number of entries in `status.analyses`. The most urgent ones come first.
 const ANALYSES_MAX: usize = 32;
-/// The reason of the conditions of an object that has no engine, or whose topology belongs to another object.
+/// Condition reason of a `MysqlCluster` that has no running engine, or whose topology belongs to another
+/// `MysqlCluster`.
 const NOT_SERVED: &str = "NotServed";
 
 /// A problem that prevents the operator from applying all or part of a cluster's spec.
@@ -110,8 +111,8 @@ impl StatusInput {
         )
     }
 
-    /// Checks whether a recovery is running according to the engine or to its record. Either of the two can show it
-    /// first.
+    /// Checks whether a recovery is running according to the engine or to its `MysqlFailover` record. Either of the two
+    /// can show it first.
     #[must_use]
     pub fn is_recovering(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
@@ -224,7 +225,8 @@ fn epoch(seen: Epoch, previous: Option<i64>) -> Option<i64> {
     Some(previous.unwrap_or_default().max(seen))
 }
 
-/// Returns `given`, unless the stored summary describes a later record that this process has not seen yet.
+/// Returns the failover summary `given`, unless the stored summary describes a later `MysqlFailover` that this process
+/// has not seen yet.
 fn newer<'a>(given: Option<&'a FailoverSummary>, stored: Option<&FailoverSummary>) -> Option<&'a FailoverSummary> {
     given.filter(|given| stored.is_none_or(|stored| stored.record == given.record || stored.time.0 <= given.time.0))
 }

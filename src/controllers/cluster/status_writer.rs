@@ -57,7 +57,7 @@ impl Default for WritePermits {
     }
 }
 
-/// The part of the stored object that decides whether a write is needed.
+/// The part of the stored `MysqlCluster` that decides whether a status write is needed.
 #[derive(Debug)]
 struct Stored {
     status: Option<MysqlClusterStatus>,
@@ -153,7 +153,8 @@ impl StatusWriter {
                 continue;
             }
             let Some(writing) = permit.take() else {
-                // The state and the leadership can change during this wait, so both are checked again.
+                // The desired status and the leadership can change while waiting for a write permit, so both are
+                // checked again.
                 permit = Arc::clone(&self.permits.0).acquire_owned().await.ok();
                 continue;
             };

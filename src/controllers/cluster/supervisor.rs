@@ -202,7 +202,8 @@ impl Engine {
         }
     }
 
-    /// Lists the cluster in the HTTP API, or as `refused`, so that a request by server address finds only the owner.
+    /// Registers the cluster with the HTTP API as managed, or as rejected if `refused` is set. A request by server
+    /// address then finds only the cluster that owns the server.
     fn list(
         &mut self,
         shared: &Shared,
@@ -228,7 +229,8 @@ impl Engine {
         spec: &Arc<validate::Desired>,
         resources: &ClusterResources,
     ) {
-        // Recompute the history even if no object changed, because it also depends on the age of the records.
+        // Recompute the recovery history even if no object changed, because it also depends on the age of the
+        // MysqlFailover records.
         self.history.send_replace(inputs::history(&resources.objects, key));
         self.hooks.observe(&resources.objects);
         let server_epoch = *self.server_epoch.borrow();

@@ -1,4 +1,5 @@
-//! Runs one supervisor per MysqlCluster, and refuses requests for clusters that do not exist.
+//! Runs one supervisor per MysqlCluster, and refuses failover, switchover and operation requests for clusters that do
+//! not exist.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -42,10 +43,10 @@ struct Supervisor<'a> {
     shared: &'a Shared,
     clusters: BTreeMap<ClusterKey, Supervised>,
     objects: BTreeMap<ClusterKey, Objects>,
-    /// Tasks that refuse requests for clusters that do not exist.
+    /// Tasks that refuse failover, switchover and operation requests for clusters that do not exist.
     orphans: Orphans,
-    /// Whether the initial list of records has been read. A supervisor that starts after that knows of all unfinished
-    /// recoveries.
+    /// Whether the initial list of MysqlFailover records has been read. A supervisor that starts after that knows of
+    /// all unfinished recoveries.
     started: bool,
 }
 
@@ -70,7 +71,7 @@ pub(crate) async fn supervise(
 }
 
 /// Processes changes until the channel closes, or until `stop` is cancelled and running recoveries have finished. No
-/// supervisor starts before the records have been read.
+/// supervisor starts before the MysqlFailover records have been read.
 pub(crate) async fn dispatch(
     shared: &Shared,
     mut changes: mpsc::Receiver<ClusterChange>,
@@ -137,8 +138,8 @@ impl Supervisor<'_> {
             }
             Change::Records(records) => {
                 let before = self.objects.get(&key).map(|objects| Arc::clone(&objects.records)).unwrap_or_default();
-                // Every operator replica counts finished recoveries from the records, whichever process executed them,
-                // because the metrics of a Job are never scraped.
+                // Every operator replica counts finished recoveries from the MysqlFailover records, whichever process
+                // executed them, because the metrics of a Job are never scraped.
                 if self.started && self.clusters.contains_key(&key) {
                     for (phase, record) in ended(&before, &records) {
                         let outcome = RecoveryOutcome::of(phase);
@@ -175,8 +176,8 @@ impl Supervisor<'_> {
         self.shared.registry.refuse(&key, resources.filter(ClusterResources::refused));
     }
 
-    /// Applies a change to the records, switchovers or operations of a cluster, and passes it to the cluster's
-    /// supervisor.
+    /// Applies a change to the MysqlFailover, MysqlSwitchover or MysqlOperation objects of a cluster, and passes it to
+    /// the cluster's supervisor.
     fn update_objects(&mut self, key: &ClusterKey, change: impl FnOnce(&mut Objects)) {
         let objects = self.objects.entry(key.clone()).or_default();
         change(objects);
@@ -189,8 +190,8 @@ impl Supervisor<'_> {
         self.update_orphan(key);
     }
 
-    /// Returns the entry for `key`, and creates it if necessary. An object with the same name but another UID is a
-    /// different cluster and gets a new supervisor.
+    /// Returns the supervisor of the cluster `key`, and starts it if necessary. A MysqlCluster with the same name but
+    /// another UID is a different cluster and gets a new supervisor.
     fn entry(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Supervised {
         let other = |entry: &Supervised| entry.uid.is_some() && uid.is_some() && entry.uid != uid;
         if self.clusters.get(key).is_some_and(other) {

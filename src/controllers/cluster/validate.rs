@@ -71,7 +71,7 @@ pub enum Invalid {
     /// The spec lists a server twice.
     #[error("spec.servers: {0} is listed twice (host names are case-insensitive); remove one entry")]
     ServerTwice(ServerAddr),
-    /// The spec lists a route twice, so the route would get two targets.
+    /// The spec lists a route, such as a Service or DNS name, twice, so that it would point to two sets of servers.
     #[error("spec.routing: {0} is listed twice; remove one entry")]
     RouteTwice(String),
     /// A regular expression is invalid.
@@ -428,7 +428,7 @@ fn connect(
     };
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
     let exempt = spec.servers.iter().filter(|_| !networks.is_empty());
-    // Skip the queries for values that the spec sets explicitly.
+    // Skip the SQL queries of `spec.queries` for values that the spec sets explicitly.
     let mut queries = spec.queries.clone().unwrap_or_default();
     queries.cluster_name.take_if(|_| spec.cluster_name.is_some());
     queries.domain.take_if(|_| spec.domain.is_some());

@@ -15,8 +15,8 @@ use crate::k8s::{
     mirror::Mirror,
 };
 
-/// Events that can wait for the controller. It applies all waiting events at once, so that a burst in one namespace does
-/// not build up a backlog in front of the events of another.
+/// Capacity of the queue of watch events. The controller applies all queued events at once, so that a burst in one
+/// namespace does not build up a backlog in front of the events of another.
 const BACKLOG: usize = 128;
 
 /// Watches one kind in all namespaces of the scope, with one stream and one cache (mirror) per namespace.
@@ -27,7 +27,7 @@ pub(super) struct Watches<K> {
     mirrors: Vec<Mirror<K>>,
     /// Indexes of the namespaces whose list failed with 403 Forbidden.
     refused: BTreeSet<usize>,
-    /// The last event was an error, and it has been logged.
+    /// The last watch event was an error, and it has been logged.
     failing: bool,
     observe: Observer<K>,
 }
@@ -71,7 +71,7 @@ impl<K: Trim> Watches<K> {
         }
     }
 
-    /// Applies one event. Returns whether the objects, or the right to list them, may have changed.
+    /// Applies one watch event. Returns whether the objects, or the permission to list them, may have changed.
     fn apply(&mut self, kind: &'static str, index: usize, event: watcher::Result<Event<K>>) -> bool {
         match event {
             Ok(event) => {

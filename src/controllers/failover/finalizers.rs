@@ -25,26 +25,26 @@ use crate::{
     k8s::deadline::CALL,
 };
 
-/// Time between two checks.
+/// Time between two checks of the recovery finalizers.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long a finalizer must be wrong before it is corrected. The two watches are not ordered with each other, and a patch
 /// must not conflict with the executor's writes at the start of a recovery.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Longest delay of a deletion while the recovery is blocked.
+/// Longest time by which the finalizer delays a deletion while the recovery is blocked.
 const BLOCKED_LIMIT: SignedDuration = SignedDuration::from_secs(30);
-/// Longest delay of a deletion in any case.
+/// Longest time by which the recovery finalizer delays a deletion in any case.
 const LIMIT: SignedDuration = SignedDuration::from_mins(5);
-/// Concurrent patches.
+/// Maximum number of concurrent finalizer patches.
 const PATCHES: usize = 8;
 
-/// The finalizers of all clusters and records. Clones share their state.
+/// Tracker of the recovery finalizers on all `MysqlCluster` and `MysqlFailover` objects. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Finalizers(Arc<Mutex<Tracked>>);
 
 #[derive(Debug, Default)]
 struct Tracked {
     clusters: BTreeMap<ClusterKey, ObjectMeta>,
-    /// The records that are running or have the finalizer.
+    /// The `MysqlFailover` records whose recovery is running or that have the finalizer.
     records: Vec<Record>,
 }
 
@@ -122,7 +122,7 @@ impl Finalizers {
             due.retain(|correction, _| {
                 since.entry(correction.clone()).or_insert_with(Instant::now).elapsed() >= SETTLE
             });
-            // A failed patch is retried after the same delay.
+            // A failed finalizer patch is retried after another `SETTLE`.
             since.retain(|correction, _| !due.contains_key(correction));
             let patches = stream::iter(due).map(|(correction, meta)| correction.apply(client.clone(), meta));
             patches.buffer_unordered(PATCHES).collect::<()>().await;

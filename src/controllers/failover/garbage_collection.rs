@@ -1,5 +1,5 @@
-//! Housekeeping for records, switchovers and operations. Marks acknowledged recoveries in their status, and deletes
-//! finished objects beyond the configured retention.
+//! Housekeeping for MysqlFailover, MysqlSwitchover and MysqlOperation objects. Marks acknowledged recoveries in their
+//! status, and deletes finished objects beyond the configured retention.
 
 use jiff::Timestamp;
 use kube::{Api, Client};
@@ -19,7 +19,7 @@ use crate::{
     k8s::deadline::CallError,
 };
 
-/// Runs the housekeeping for one cluster whenever its objects change.
+/// Marks one cluster's acknowledged recoveries and deletes its old finished objects, whenever those objects change.
 pub(crate) struct GarbageCollector {
     client: Client,
     key: ClusterKey,

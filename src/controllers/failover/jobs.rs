@@ -23,13 +23,13 @@ pub(crate) struct FailoverJobs {
 }
 
 impl FailoverJobs {
-    /// Returns the name of the Job for `record`. `request` is the UID of the user's request object, or empty for an
-    /// automatic failover.
+    /// Returns the name of the Job for the MysqlFailover `record`. `request` is the UID of the user's request object,
+    /// or empty for an automatic failover.
     pub(crate) fn name(&self, record: &str, request: &str) -> String {
         jobs::name(&format!("{}{request}", self.uid), record, PURPOSE)
     }
 
-    /// Creates the Job `name` for `record`.
+    /// Creates the Job `name` that executes the MysqlFailover `record`.
     pub(crate) async fn start(&self, name: &str, record: &str) -> Result<(), String> {
         let args = ["job", "failover", record, "--namespace", &self.key.namespace, "--lease-tier", &self.tier];
         let task = Task {

@@ -23,7 +23,7 @@ use crate::{
 
 /// Maximum number of compare-and-swap attempts.
 const CAS_ATTEMPTS_MAX: u32 = 5;
-/// Longest message, in bytes.
+/// Longest message in a `MysqlOperation` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Returns the unfinished operations of `cluster`, oldest first.
@@ -67,7 +67,7 @@ fn operation(object: &MysqlOperation) -> Operation {
     }
 }
 
-/// Parses a spec into the target server and the task to perform on it.
+/// Parses a `MysqlOperation` spec into a server address and the action to perform on that server.
 ///
 /// # Errors
 /// A message that names the field with an invalid address.
@@ -123,7 +123,7 @@ fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStat
     }
 }
 
-/// Writes the status of operations.
+/// Writes the status of `MysqlOperation` objects.
 #[derive(Debug, Clone)]
 pub struct Operations {
     api: Api<MysqlOperation>,
@@ -157,7 +157,7 @@ impl Operations {
             let put = self.api.replace_status(name, &params, &object);
             match call("write the MysqlOperation status", put).await {
                 Err(error) if error.is_conflict() => {}
-                // A retry would be rejected too.
+                // The API server rejected the write, and would reject a retry too.
                 Err(error) if error.is_refusal() => return Err(JournalError::Lost(error.to_string())),
                 written => return written.map(drop).map_err(|error| unavailable(&error)),
             }

@@ -39,12 +39,12 @@ use crate::{
 /// Grace period before a request for a missing cluster is refused. A cluster and its requests may be applied together
 /// and observed in either order.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
-/// Concurrent refusals for one cluster.
+/// Maximum number of requests of one cluster that are refused concurrently.
 const CONCURRENT_REFUSALS: usize = 8;
-/// Missing clusters of one namespace that are handled at the same time.
+/// Maximum number of missing clusters per namespace whose requests are refused concurrently.
 const CONCURRENT_CLUSTERS: usize = 8;
 
-/// One task for each missing cluster that some object names.
+/// One refusal task for each missing cluster that a MysqlFailover, MysqlSwitchover or MysqlOperation names.
 #[derive(Default)]
 pub(crate) struct Orphans(BTreeMap<String, Namespace>);
 
@@ -68,7 +68,7 @@ impl Orphans {
         namespace.clusters.insert(key.name.clone(), (sender, task));
     }
 
-    /// Stops the task of a cluster that exists now, or that no object names any more.
+    /// Stops the refusal task of a cluster that exists now, or that no object names any more.
     pub(crate) fn remove(&mut self, key: &ClusterKey) {
         let Some(namespace) = self.0.get_mut(&key.namespace) else { return };
         namespace.clusters.remove(&key.name);
@@ -78,8 +78,8 @@ impl Orphans {
     }
 }
 
-/// Refuses each request that is still open after [`GRACE_PERIOD`], once the API server confirms that the cluster is
-/// missing.
+/// Refuses each failover, switchover and operation request that is still open after [`GRACE_PERIOD`], once the API
+/// server confirms that the cluster is missing.
 async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objects>, permits: Arc<Semaphore>) {
     let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
     let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);
@@ -97,7 +97,7 @@ async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objec
         shared.wait_until_leads(true).await;
         let _permit = permits.acquire().await;
         match call("read the MysqlCluster", clusters.get_metadata_opt(&key.name)).await {
-            // The supervisor stops this task when the cluster reaches it.
+            // The MysqlCluster exists after all. This task is stopped when the watch delivers it.
             Ok(Some(_)) => {}
             Ok(None) => {
                 let current = objects.borrow().clone();
@@ -116,7 +116,8 @@ fn open_uids(history: &History) -> BTreeSet<String> {
     history.requests.iter().map(|request| request.uid.clone()).chain(operations).collect()
 }
 
-/// Refuses all open requests and operations of a cluster. Returns false if some of them must be retried.
+/// Refuses all open failover, switchover and operation requests of a cluster. Returns false if some refusals must be
+/// retried.
 pub(crate) async fn refuse(shared: &Shared, key: &ClusterKey, open: &History, reason: &str) -> bool {
     let mut refusals: Vec<BoxFuture<'_, bool>> = Vec::new();
     for request in &open.requests {
@@ -133,7 +134,8 @@ async fn refuse_request(shared: &Shared, key: &ClusterKey, request: &Request, re
     // Boxed, so that a refusal takes little memory until it starts.
     let result = match request.switchover {
         Some(spec) => {
-            // For a dry run, `checked` would list all switchovers of the namespace to estimate the write block.
+            // Clear `dry_run`. For a dry run, `checked` would list all switchovers of the namespace to estimate how
+            // long writes are blocked.
             let request = Request { switchover: Some(SwitchoverOptions { dry_run: false, ..spec }), ..request.clone() };
             let checked = Checked::refused("ClusterServed", reason);
             Box::pin(async {
@@ -159,7 +161,8 @@ async fn refuse_operation(shared: &Shared, key: &ClusterKey, operation: &Operati
     is_done(key, &operation.name, result)
 }
 
-/// Logs a refusal that failed. An object that has finished or is deleted needs no retry.
+/// Checks whether the refusal of a request needs no retry, and logs a failed one. A request that has finished or is
+/// deleted needs no retry.
 fn is_done(cluster: &ClusterKey, request: &str, result: Result<(), JournalError>) -> bool {
     match result {
         Ok(()) | Err(JournalError::Lost(_)) => true,

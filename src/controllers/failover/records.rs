@@ -44,7 +44,8 @@ use translate::{read_phase, status_of};
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const CAS_ATTEMPTS_MAX: u32 = 5;
-/// Deadline for each API call about a record. It is short, because these calls are on the failover path.
+/// Deadline for each API call about a `MysqlFailover` record. It is short, because these calls are on the failover
+/// path.
 pub(crate) const BUDGET: Duration = Duration::from_secs(2);
 
 /// Store for the recovery records and the failover state of one cluster.
@@ -57,7 +58,7 @@ pub struct Records {
     /// Duration of this Job's executor lease, in seconds: how long the leader waits for a renewal. `None` in the
     /// operator, whose authority is the leader election Lease.
     lease_s: Option<u32>,
-    /// The latest version of the running recovery's record that this process has written or read.
+    /// The latest version of the running recovery's `MysqlFailover` that this process has written or read.
     newest: Mutex<Option<MysqlFailover>>,
     /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
     /// has no permission to do.
@@ -76,8 +77,8 @@ fn unavailable(error: &CallError) -> JournalError {
     JournalError::Unavailable(error.to_string())
 }
 
-/// Converts an error from reading or writing the existing record `name`. If the record was deleted, its executor has
-/// lost it and must stop.
+/// Converts an error from reading or writing the existing `MysqlFailover` `name`. If that record was deleted, its
+/// executor has lost it and must stop.
 fn record_error(name: &str, error: &CallError) -> JournalError {
     if error.is_not_found() {
         JournalError::Lost(format!("MysqlFailover {name} was deleted"))
@@ -91,7 +92,7 @@ fn contended(kind: &str, name: &str) -> JournalError {
     JournalError::Unavailable(format!("repeated write conflicts on {kind} {name}"))
 }
 
-/// Returns a message that names the executor of the record `name`.
+/// Returns a message that names the process that executes the `MysqlFailover` `name`.
 fn executed_by(name: &str, executor: Option<&str>) -> String {
     match executor {
         Some(executor) => format!("MysqlFailover {name} is being executed by {executor}"),
@@ -136,21 +137,21 @@ impl Records {
         let cluster = self.cluster().await?;
         let name = recovery.record.clone();
         epoch_swap(&cluster, &name, recovery)?;
-        // A Job works only on an existing record, and has no permission to create one.
+        // A failover Job works only on an existing `MysqlFailover`, and has no permission to create one.
         let (protected, record) = match self.lease_s {
             Some(_) => (None, self.record(&name).await),
             None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
         };
         let (cluster, record) = (protected.unwrap_or(cluster), record?);
-        // The record's unique name already admits only one recovery for this epoch, so the two writes can run
-        // concurrently.
+        // The `MysqlFailover`'s unique name already admits only one recovery for this epoch, so its status and the
+        // cluster's epoch can be written concurrently.
         let written = Box::pin(self.write(record, recovery, WriteAccess::Begin));
         let epoch = Box::pin(self.raise_epoch(cluster, &name, recovery));
         let (written, epoch) = tokio::join!(written, epoch);
         written.and(epoch)
     }
 
-    /// Writes the record's status, and removes the finalizers if the recovery has finished.
+    /// Writes the status of the recovery's `MysqlFailover`, and removes the finalizers if the recovery has finished.
     ///
     /// # Errors
     /// As [`Self::begin`].
@@ -174,7 +175,8 @@ impl Records {
         &self.key
     }
 
-    /// Lists the records of the namespace. As in the watch, their metadata is trimmed and unreadable ones are left out.
+    /// Lists the `MysqlFailover` records of the namespace. As in the watch, their metadata is trimmed and unreadable
+    /// ones are left out.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
@@ -190,7 +192,7 @@ impl Records {
         within(self.budget, "read the MysqlFailover", get).await.map_err(|error| record_error(name, &error))
     }
 
-    /// Takes the cached version of the record `name`, or reads the record if another one or none is cached.
+    /// Takes the `MysqlFailover` `name` from the cache, or reads it from the API server if it is not the cached one.
     async fn cached_or_read(&self, name: &str) -> Result<MysqlFailover, JournalError> {
         let newest = self.newest.lock().await.take().filter(|record| record.name_any() == name);
         match newest {
@@ -199,7 +201,7 @@ impl Records {
         }
     }
 
-    /// Writes the record's status by compare-and-swap, if `access` entitles this process to do so.
+    /// Writes a `MysqlFailover`'s status by compare-and-swap, if `access` entitles this process to do so.
     async fn write(
         &self,
         mut record: MysqlFailover,
@@ -306,24 +308,24 @@ fn superseded(mut recovery: Recovery, reason: &str) -> Recovery {
     recovery
 }
 
-/// The grounds on which this process may write a record.
+/// The grounds on which this process may write a `MysqlFailover` record.
 #[derive(Debug, Clone, Copy)]
 enum WriteAccess<'a> {
     /// Begin the recovery. The record must not be past `Pending`, and must have no other executor.
     Begin,
-    /// This process is the record's executor.
+    /// This process already executes the recovery.
     Own,
     /// Take over from the given executor, which is no longer the leader, or from no executor.
     TakeOver(Option<&'a str>),
     /// Take over like `TakeOver`, but only the exact version that was read. A Job that renews its executor lease in the
     /// meantime keeps the record.
     TakeOverVersion(Option<&'a str>),
-    /// This process is the executor, and hands the record to its Job.
+    /// This process executes the recovery, and hands it to the failover Job.
     Delegate,
 }
 
-/// Computes the status to write to the record whose current version is `found`. Fails with `Lost` if `access` does not
-/// entitle this process to write it.
+/// Computes the status to write to the `MysqlFailover` whose current version is `found`. Fails with `Lost` if `access`
+/// does not entitle this process to write it.
 fn record_swap(
     found: &MysqlFailover,
     recovery: &Recovery,
@@ -369,7 +371,7 @@ fn record_swap(
     Ok(if found.status.as_ref() == Some(&status) { Swap::Done } else { Swap::Write(status) })
 }
 
-/// Returns the conditions of a record in `phase`.
+/// Returns the conditions of a `MysqlFailover` in `phase`.
 fn phase_conditions(phase: Phase, message: &str) -> [DesiredCondition; 3] {
     conditions::once(&phase, phase.finished().then_some(phase == Phase::Succeeded), message)
 }

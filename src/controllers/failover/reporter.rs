@@ -1,5 +1,5 @@
-//! Reports the progress of a recovery each time its record is written. One event produces the log line, the metrics and
-//! the Kubernetes Events.
+//! Reports the progress of a recovery each time its MysqlFailover record is written. One telemetry event produces the
+//! log line, the metrics and the Kubernetes Events.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -24,9 +24,9 @@ pub(crate) struct RecoveryReporter {
     key: ClusterKey,
     uid: String,
     events: Events,
-    /// Name and phase of the last reported record, and the time at which it entered that phase.
+    /// Name and phase of the last reported MysqlFailover, and the time at which it entered that phase.
     last: Mutex<Option<(String, Phase, Mono)>>,
-    /// Name of the last reported record, and the number of its steps that have been reported.
+    /// Name of the last reported MysqlFailover, and the number of its recovery steps that have been reported.
     steps: Mutex<(String, usize)>,
 }
 
@@ -35,7 +35,7 @@ impl RecoveryReporter {
         Self { key, uid: uid.to_owned(), events, last: Mutex::new(None), steps: Mutex::default() }
     }
 
-    /// Reports the new steps of a record that was written at `now`, and its phase if that changed.
+    /// Reports the new steps of a recovery whose MysqlFailover was written at `now`, and its phase if that changed.
     pub(crate) fn written(&self, recovery: &Recovery, metrics: &Metrics, now: Mono) {
         self.steps(recovery, metrics);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -69,7 +69,7 @@ impl RecoveryReporter {
         }
     }
 
-    /// Reports the steps that were added since the record was last written.
+    /// Reports the recovery steps that were added since the MysqlFailover was last written.
     fn steps(&self, recovery: &Recovery, metrics: &Metrics) {
         let mut reported = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
         let known = if reported.0 == recovery.record { reported.1 } else { 0 };
@@ -90,7 +90,7 @@ impl RecoveryReporter {
     }
 }
 
-/// Returns the latest milestone of a record, in milliseconds since the first sign of the failure.
+/// Returns the time of a recovery's latest milestone, in milliseconds since the first sign of the failure.
 fn reached_ms(timings: &Timings) -> u64 {
     let Timings { detected, recorded, fenced, chosen, writable, routed, completed } = *timings;
     [detected, recorded, fenced, chosen, writable, routed, completed].into_iter().flatten().max().unwrap_or_default()

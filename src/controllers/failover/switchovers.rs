@@ -42,19 +42,19 @@ use crate::{
     },
 };
 
-/// Time for which failing checks are retried if `spec.deadline` is not set, in milliseconds.
+/// Time for which a switchover's failing checks are retried if `spec.deadline` is not set, in milliseconds.
 const CHECK_RETRY_MS: u64 = 3000;
 /// Deadline of a switchover that is triggered by the deletion of the primary's pod. Few pods wait longer before they
 /// terminate.
 const DELETION_DEADLINE: Duration = Duration::from_secs(30);
-/// Time after a refusal during which its hooks are still run. The limit keeps a hook that is added later from running
-/// for old refusals.
+/// Time after a switchover is refused during which its hooks are still run. The limit keeps a hook that is added later
+/// from running for old refusals.
 const REFUSAL_HOOK_WINDOW: Duration = Duration::from_secs(600);
 /// Number of recent switchovers from which a dry run estimates how long writes will be blocked.
 const RECENT_COUNT: usize = 5;
 /// Maximum number of compare-and-swap attempts.
 const CAS_ATTEMPTS_MAX: u32 = 5;
-/// Longest message, in bytes.
+/// Longest message in a `MysqlSwitchover` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
@@ -98,7 +98,7 @@ pub fn finished_switchovers<'a>(
 /// A switchover that was refused.
 #[derive(Debug, Clone)]
 pub struct Refused {
-    /// The refused request.
+    /// The refused switchover request.
     pub request: Request,
     /// The primary at the time, if known.
     pub from: Option<ServerAddr>,
@@ -166,7 +166,7 @@ fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFai
     records.iter().find(of)
 }
 
-/// Derives the phase of a switchover from its record.
+/// Derives the phase of a switchover from the recovery in its `MysqlFailover` record.
 fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
     let of_old =
         |step: &&StepRecord| step.server == recovery.old_primary && (blocks_writes(step) || shows_writable(step));
@@ -180,8 +180,8 @@ fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
     }
 }
 
-/// Checks whether a step may have stopped the server from accepting writes. A failed `BlockWrites` does not count,
-/// because a server that declines it stays writable.
+/// Checks whether a switchover step may have stopped the server from accepting writes. A failed `BlockWrites` does not
+/// count, because a server that declines it stays writable.
 fn blocks_writes(step: &StepRecord) -> bool {
     let blocked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
     blocked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
@@ -194,8 +194,8 @@ fn shows_writable(step: &StepRecord) -> bool {
     open.contains(&step.step.as_str()) && step.outcome == Outcome::Done
 }
 
-/// Returns the new status of a switchover, derived from its record, or `Pending` while `spec.notBefore` is in the
-/// future. Returns `None` if there is nothing to update.
+/// Returns the new status of a switchover, derived from its `MysqlFailover` record, or `Pending` while `spec.notBefore`
+/// is in the future. Returns `None` if there is nothing to update.
 fn status_from_record(
     object: &MysqlSwitchover,
     records: &[MysqlFailover],
@@ -220,7 +220,7 @@ fn status_from_record(
         ..with_phase(object, phase, &recovery.message)
     };
     let finished = before.phase.is_some_and(SwitchoverPhase::finished);
-    // A stale version of the record must not turn a finished switchover back into a running one.
+    // A stale version of the `MysqlFailover` must not turn a finished switchover back into a running one.
     (before != status && (!finished || phase.finished())).then_some(status)
 }
 
@@ -248,8 +248,8 @@ fn usual_block_ms(mut all: Vec<MysqlSwitchover>, name: &str) -> Option<i64> {
     all.into_iter().filter_map(|object| object.status?.write_block_ms).take(RECENT_COUNT).max()
 }
 
-/// Builds the status from the results of the checks. For a dry run, `usual_ms` is the expected time for which writes
-/// will be blocked.
+/// Builds a switchover's status from the results of its checks. For a dry run, `usual_ms` is the expected time for
+/// which writes will be blocked.
 fn checked(object: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> MysqlSwitchoverStatus {
     let phase = match (found.servers(), object.spec.dry_run) {
         (None, _) if found.waits => SwitchoverPhase::Pending,

@@ -1,6 +1,6 @@
 //! Sends the trace of each finished recovery to a collector, using OTLP over HTTP. Nothing waits for the delivery. A
-//! trace is counted as lost and dropped if the queue is full or several attempts fail. The record holds the same
-//! information.
+//! trace is counted as lost and dropped if the queue is full or several attempts fail. The recovery's MysqlFailover
+//! holds the same information.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -52,7 +52,8 @@ fn invalid(error: &serde_json::Error) -> String {
 
 struct Walk<'w, F> {
     each: F,
-    /// The error of `each`. It is kept apart because serde would append a position that is relative to this value.
+    /// The error that the `each` callback returned. It is kept apart because serde would append a position that is
+    /// relative to this value.
     failure: &'w mut Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Recognises that an HTTP inventory has further pages, and finds the next one.
+//! Detects that an HTTP inventory has further pages, and finds the next one.
 
 use reqwest::{
     Url,
@@ -39,7 +39,7 @@ const TOTAL_ROWS: [&str; 8] =
 const TOTAL_PAGES: [&str; 4] = ["totalpages", "pagecount", "lastpage", "pages"];
 /// Deepest nesting of paging fields, as in `meta.pagination.links.next.href`.
 const DEPTH_MAX: usize = 4;
-/// Longest key that is compared.
+/// Longest JSON key that is compared with the known paging keys.
 const KEY_LEN_MAX: usize = 32;
 /// Longest URL of a next page, in bytes.
 const LINK_LEN_MAX: usize = 8192;
@@ -58,12 +58,12 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    /// Examines a field beside the rows.
+    /// Extracts paging information from a JSON field that is next to the inventory rows.
     pub(super) fn note(&mut self, key: &str, value: &RawValue) -> Result<(), String> {
         self.field(key, value, 0)
     }
 
-    /// Examines the headers of a response. A `Link` header wins over a link in the body.
+    /// Extracts paging information from the response headers. A `Link` header wins over a link in the body.
     pub(super) fn note_headers(&mut self, headers: &HeaderMap) {
         let links = headers.get_all(LINK).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
         self.link = links.filter_map(|header| next_in(&header)).next().or(self.link.take());
@@ -81,7 +81,7 @@ impl Hints {
         let number = || text(value).ok().flatten().and_then(|text| text.parse::<usize>().ok()).unwrap_or_default();
         match (NEXT.into_iter().find(|next| *next == key), kind(value)) {
             (Some(next), Kind::Scalar) => self.next(next, text(value)?),
-            // For example {"href": "..."} or {"offset": 100}.
+            // The next-page field is an object, for example {"href": "..."} or {"offset": 100}.
             (Some(next), _) => entries(value, |_, part| text(part).map(|part| self.next(next, part)))?,
             (None, Kind::Object) if CONTAINERS.contains(&key) => {
                 entries(value, |key, child| self.field(key, child, depth + 1))?;
@@ -96,7 +96,7 @@ impl Hints {
 
     fn next(&mut self, key: &'static str, value: Option<String>) {
         let Some(value) = value.filter(|value| !["", "0", "-1", "false"].contains(&value.trim())) else { return };
-        // A token in Base64 can start with a slash too.
+        // A page token in Base64 can start with a slash, like a relative URL.
         let is_token = ["token", "cursor", "marker", "continue"].iter().any(|word| key.contains(word));
         if !is_token && (value.contains("://") || value.contains('?') || value.starts_with('/')) {
             self.link.get_or_insert(value);

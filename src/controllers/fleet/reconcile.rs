@@ -89,7 +89,8 @@ impl FleetController {
             if member.is_some_and(|member| !member.ours) {
                 problems.push(format!("MysqlCluster {name} already exists and is not part of this fleet; to adopt it, run: kubectl -n {namespace} label --overwrite mysqlcluster {name} {LABEL_FLEET}={fleet_name}"));
             } else if member.is_some() && inventory.partial.is_some() {
-                // Some of its servers may be in the missing rows.
+                // The inventory is incomplete, and the missing rows may hold servers of this cluster. Leave it
+                // unchanged.
                 continue;
             } else if !self.shared.leads() {
                 problems.push(

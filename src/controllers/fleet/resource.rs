@@ -50,7 +50,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(10);
 const UNAVAILABLE_RETRY: Duration = Duration::from_secs(60);
 /// Interval between lists when the operator may list fleets but not watch them.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
+/// Longest error message in a fleet's status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
 /// Condition reasons of transient failures, which can clear without user action.
 const TRANSIENT_REASONS: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];

@@ -27,7 +27,7 @@ pub fn parse(body: &[u8], pointer: &str) -> Result<Inventory, String> {
     Ok(inventory)
 }
 
-/// The content of a response besides its rows.
+/// The content of an inventory's HTTP response other than its rows.
 #[derive(Debug)]
 pub(super) struct Page {
     pub(super) hints: Hints,
@@ -56,7 +56,7 @@ pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &m
     Ok(Page { hints, warning })
 }
 
-/// Follows the pointer, and collects the paging fields beside each of its steps.
+/// Follows the JSON pointer to the rows, and collects the paging fields of each object along that path.
 fn find_rows<'a>(root: &'a RawValue, pointer: &str, hints: &mut Hints) -> Result<&'a RawValue, String> {
     let no_array = || format!("the response has no array at {pointer:?}");
     let mut value = root;
@@ -96,7 +96,7 @@ fn add_row(row: &RawValue, reader: &mut Reader) -> Result<(), String> {
         let name = column(key);
         cells.push(match (COLUMNS.contains(&name.as_str()), kind(value)) {
             (false, _) => (name, String::new()),
-            // The reader reports this as an ignored column.
+            // The inventory reader reports a nested list or object as an ignored column.
             (true, Kind::Array | Kind::Object) => (format!("{name} (a list or object)"), String::new()),
             (true, Kind::Scalar) => (name, text(value)?.unwrap_or_default()),
         });

@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Longest time for a query, or for one page.
+/// Timeout for an inventory's SQL query, or for one page of an HTTP inventory.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Reads an inventory. `single_page` is `source.http.singlePage`.

@@ -149,7 +149,7 @@ pub fn job_may_have_expired(recovery: &Recovery, on: Event, now_ms: u64) -> bool
     let after_ms = match on {
         Event::OnFailureDetection | Event::PreFailover => Some(0),
         Event::PostPrimaryFailover => recovery.timings.writable,
-        // The other events occur before the recovery starts or when it ends.
+        // The other hook events occur before the recovery starts or when it ends.
         _ => None,
     };
     let happened_ms = recovery.began_ms.zip(after_ms).map(|(began_ms, after_ms)| began_ms.saturating_add(after_ms));

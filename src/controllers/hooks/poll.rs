@@ -40,7 +40,7 @@ pub(super) struct RunState {
     /// Whether the Job ever had a pod. `refused` holds the reason why pod creation was rejected.
     had_pod: bool,
     refused: Option<String>,
-    /// Log of a successful run without a termination message, until that log has been read.
+    /// Reference to the log of a successful hook run without a termination message. Set until that log has been read.
     unread: Option<Log>,
 }
 
@@ -49,12 +49,12 @@ impl RunState {
         Self { ran, pods_polled_at: Instant::now(), pod_message: None, had_pod: false, refused: None, unread: None }
     }
 
-    /// Returns whether the run succeeded, or `None` if it has not finished.
+    /// Returns whether the hook run succeeded, or `None` if it has not finished.
     pub(super) fn ended(&self) -> Option<bool> {
         ended(&self.ran.outcome)
     }
 
-    /// Marks the run as failed.
+    /// Marks the hook run as failed.
     pub(super) fn fail(&mut self, reason: &str) {
         self.ran.outcome = Outcome::Failed(self.explain(reason));
     }
@@ -65,7 +65,7 @@ impl RunState {
         pod_message.as_ref().map_or_else(|| reason.to_owned(), |said| combine(said, reason))
     }
 
-    /// Reads the output of a successful run from its log, with passwords redacted. No recovery waits for this.
+    /// Reads the output of a successful hook run from its log, with passwords redacted. No recovery waits for this.
     pub(super) async fn read_log(&mut self, context: &HookContext) {
         if let (Some(log), Some(settings)) = (&self.unread, &context.shared.jobs) {
             let jobs = Jobs::new(&context.shared.client, settings.setup.clone());
@@ -75,8 +75,8 @@ impl RunState {
         }
     }
 
-    /// Creates the run's Job if necessary, and updates the outcome. `updated_at` is the time at which the operator learned
-    /// of the hook's event, and is only logged.
+    /// Creates the hook run's Job if necessary, and updates the outcome. `updated_at` is the time at which the operator
+    /// learned of the hook's event, and is only logged.
     pub(super) async fn poll(mut self, context: &HookContext, recovery: &Recovery, updated_at: Instant) -> Self {
         (self.ran.job, self.ran.outcome) = self.find(context, recovery, updated_at).await;
         self
@@ -208,7 +208,7 @@ fn ended(outcome: &Outcome) -> Option<bool> {
     }
 }
 
-/// Returns the hook variables for a run, from the current state of the cluster.
+/// Returns the variables for one hook run, from the current state of the cluster.
 fn variables(context: &HookContext, desired: &Desired, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let view = context.view.borrow();
     let view = view.as_ref();

@@ -36,7 +36,7 @@ pub(super) struct HookRunner {
     updates: watch::Receiver<Recovery>,
     outcomes: watch::Sender<Vec<Outcome>>,
     runs: Vec<RunState>,
-    /// Runs that are being polled now or are in the pause after a poll.
+    /// Indexes of the hook runs whose Jobs are being polled now or are in the pause after a poll.
     polling: BTreeSet<usize>,
     /// Time of the latest update to the recovery.
     updated_at: Instant,
@@ -69,8 +69,8 @@ impl HookRunner {
 
     /// Runs until the hooks of all events that occurred have finished and their outcomes are persisted.
     pub(super) async fn run(mut self) {
-        // Each run has its own poll and its own pause. A slow poll of one Job therefore delays neither the creation of
-        // other Jobs nor the detection that they have finished.
+        // Each hook run has its own poll and its own pause. A slow poll of one Job therefore delays neither the
+        // creation of other Jobs nor the detection that they have finished.
         let mut polls = FuturesUnordered::new();
         let mut pauses = FuturesUnordered::<BoxFuture<'static, usize>>::new();
         loop {
@@ -101,7 +101,7 @@ impl HookRunner {
         }
     }
 
-    /// Returns the pause before a run is polled again.
+    /// Returns the pause before the Job of a hook run is polled again.
     fn pause(&self) -> Duration {
         let gated = self.runs.iter().any(|state| self.is_blocking(&state.ran.run) && state.ended().is_none());
         // Poll young Jobs more often, because most hooks are short and the next hook may be waiting for this one.
@@ -116,7 +116,7 @@ impl HookRunner {
         hook::gates(&self.context.desired.borrow().policy.hooks, run)
     }
 
-    /// Returns all runs, and for each whether it succeeded. `None` means that it has not finished.
+    /// Returns all hook runs, and for each whether it succeeded. `None` means that it has not finished.
     fn ends(&self) -> (Vec<Run>, Vec<Option<bool>>) {
         self.runs.iter().map(|state| (state.ran.run.clone(), state.ended())).unzip()
     }
@@ -136,14 +136,14 @@ impl HookRunner {
         let required: Vec<_> = (0..runs.len()).filter(required).collect();
         let all = required.iter().all(|index| done[*index].is_some());
         if all {
-            // Read the logs only after all runs have finished, so that reading them delays no other hook.
+            // Read the pod logs only after all hook runs have finished, so that reading them delays no other hook.
             join_all(self.runs.iter_mut().map(|state| state.read_log(&self.context))).await;
         }
         let ran: Vec<_> = required.iter().map(|index| self.runs[*index].ran.clone()).collect();
         let written = match &recovery.switchover {
             _ if recorded => self.context.records.save_hook_runs(recovery, &ran).await,
-            // Write to the MysqlSwitchover only after all runs have finished. The switchover may be waiting for the
-            // next hook, which the write must not delay.
+            // Write to the MysqlSwitchover only after all hook runs have finished. The switchover may be waiting for
+            // the next hook, which the write must not delay.
             Some(request) if all => self.context.switchovers.save_hook_runs(request, &ran).await,
             _ => Ok(()),
         };
@@ -157,8 +157,8 @@ impl HookRunner {
         }
     }
 
-    /// Starts a poll for each run that is due and not in `polling`, in the order of the spec. The first poll of a run
-    /// creates its Job.
+    /// Starts a poll for each hook run that is due and not in `polling`, in the order of the spec. The first poll of a
+    /// run creates its Job.
     fn polls(&mut self, recovery: &Arc<Recovery>) -> Vec<BoxFuture<'static, (usize, RunState)>> {
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (all, done) = self.ends();
@@ -174,7 +174,7 @@ impl HookRunner {
         self.runs.iter().enumerate().filter(due).map(poll).collect()
     }
 
-    /// Stores the result of a poll and publishes the updated outcomes.
+    /// Stores the result of polling a hook's Job, and publishes the updated outcomes of all hook runs.
     fn store(&mut self, recovery: &Recovery, index: usize, mut state: RunState) {
         if state.ended().is_none() && self.timed_out(recovery, &state.ran.run) {
             state.fail(TIMED_OUT);

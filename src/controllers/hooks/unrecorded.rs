@@ -1,5 +1,5 @@
-//! Hooks for events that have no record: a switchover that is about to start or was refused, and a detected failure for
-//! which no failover starts. Each uses a placeholder recovery with an empty record name.
+//! Hooks for events that have no MysqlFailover record: a switchover that is about to start or was refused, and a
+//! detected failure for which no failover starts. Each uses a placeholder recovery with an empty record name.
 
 use std::collections::BTreeSet;
 
@@ -114,7 +114,8 @@ impl Hooks {
     }
 }
 
-/// Returns an identifier for the hook runs of an event without a record. Every leader computes the same value.
+/// Returns an identifier for the hook runs of an event without a MysqlFailover record. Every leader computes the same
+/// value.
 pub(super) fn event_id(recovery: &Recovery) -> String {
     match &recovery.switchover {
         Some(request) => request.uid.clone(),

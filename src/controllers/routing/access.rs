@@ -14,7 +14,7 @@ use crate::{
     core::model::id::{ClusterKey, ServerAddr},
 };
 
-/// The rules for the routes of all clusters. Clones share their state.
+/// Decides which DNS names, proxy entries and Consul keys each cluster may change. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RouteAccess {
     claims: RouteClaims,
@@ -26,7 +26,8 @@ impl RouteAccess {
         Self { claims, allowed: Arc::new(allowed) }
     }
 
-    /// Checks the installation's list. Must be called before the first connection to the slot's address.
+    /// Checks that `--allowed-routes` permits the DNS name, proxy entry or Consul key `slot`. Must be called before the
+    /// first connection to its address.
     pub(super) fn check_allowed(&self, cluster: &ClusterKey, slot: &Slot) -> Result<(), Problem> {
         let (namespace, Slot { address, target, .. }) = (&cluster.namespace, slot);
         if self.allowed.allows(namespace, slot) {
@@ -39,8 +40,8 @@ impl RouteAccess {
         Err(Problem { category: "RouteNotAllowed".to_owned(), message })
     }
 
-    /// Checks that no other cluster holds the slot. `current` reads where the slot points, and is awaited only if another
-    /// cluster lists the same target.
+    /// Checks that no other cluster holds the DNS name, proxy entry or Consul key `slot`. `current` reads where it
+    /// points, and is awaited only if another cluster lists the same name, entry or key.
     pub(super) async fn check_free(
         &self,
         cluster: &ClusterKey,
@@ -60,7 +61,7 @@ impl RouteAccess {
         Err(Problem { category: "DuplicateRoute".to_owned(), message })
     }
 
-    /// Records that the cluster has pointed a slot to `servers`.
+    /// Records that the cluster has pointed the DNS name, proxy entry or Consul key `slot` to `servers`.
     pub(super) fn routed(&self, cluster: &ClusterKey, slot: &Slot, servers: BTreeSet<ServerAddr>) {
         self.claims.routed(cluster, slot, servers);
     }

@@ -20,7 +20,7 @@ struct Entry {
 }
 
 impl AllowedRoutes {
-    /// Whether the clusters of `namespace` may change `slot`.
+    /// Checks whether the clusters of `namespace` may change the DNS name, proxy entry or Consul key `slot`.
     pub(crate) fn allows(&self, namespace: &str, slot: &Slot) -> bool {
         let address = slot.address.parse::<ServerAddr>().ok();
         let Some(entries) = &self.0 else { return true };

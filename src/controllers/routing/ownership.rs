@@ -32,7 +32,7 @@ use crate::{
 /// forgets its target, and the holder needs a few seconds to restore it.
 const GRACE: Duration = Duration::from_secs(60);
 
-/// The kind of system that a route is in.
+/// The kind of external system that routes clients: DNS, HAProxy, ProxySQL or Consul.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Dns,
@@ -55,7 +55,7 @@ pub(crate) struct Slot {
 /// A host to which a route points, with the port if the route has one.
 pub(crate) type Destination = (String, Option<u16>);
 
-/// The part of a slot that is the same for all spellings of its address.
+/// Identifies a DNS name, proxy entry or Consul key without the system's address, which can have several spellings.
 type Name = (Kind, String);
 
 impl Slot {
@@ -97,7 +97,7 @@ impl Slot {
     }
 }
 
-/// The routes of all clusters. Clones share their state.
+/// Registry of the DNS names, proxy entries and Consul keys that each cluster lists. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RouteClaims(Arc<Mutex<Registry>>);
 
@@ -117,9 +117,10 @@ struct Entry {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The servers to which the cluster last pointed the slot. They may have left the cluster since.
+    /// The servers to which the cluster last pointed this DNS name, proxy entry or Consul key. They may have left the
+    /// cluster since.
     routed: BTreeSet<ServerAddr>,
-    /// The cluster to which the slot last pointed instead, and when.
+    /// The other cluster to whose server this DNS name, proxy entry or Consul key last pointed, and when.
     lost_to: Option<(ClusterKey, Instant)>,
 }
 
@@ -128,7 +129,7 @@ impl RouteClaims {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers the routes and servers of a new or changed object.
+    /// Registers the external routes and the servers of a new or changed `MysqlCluster`.
     pub(crate) fn register(&self, key: &ClusterKey, cluster: &MysqlCluster) {
         let routes = external_routes(&key.name, &cluster.spec);
         let mut registry = self.lock();
@@ -145,13 +146,13 @@ impl RouteClaims {
         registry.clusters.insert(key.clone(), Entry { probed, slots });
     }
 
-    /// Removes a deleted object.
+    /// Removes the routes of a deleted `MysqlCluster`.
     pub(crate) fn remove(&self, key: &ClusterKey) {
         self.lock().remove(key);
     }
 
-    /// Checks whether another cluster lists the same route target, at any address. If none does, the route need not be
-    /// read before it is changed.
+    /// Checks whether another cluster lists the same DNS name, proxy entry or Consul key, at any address. If none does,
+    /// it need not be read before it is changed.
     pub(crate) fn has_rival(&self, key: &ClusterKey, slot: &Slot) -> bool {
         self.lock().by_name.get(&slot.name()).is_some_and(|clusters| clusters.iter().any(|other| other != key))
     }
@@ -181,7 +182,7 @@ impl RouteClaims {
         state.lost_to.as_ref().map(|(holder, _)| holder.clone())
     }
 
-    /// Records that the cluster has pointed a slot to `servers`.
+    /// Records that the cluster has pointed the DNS name, proxy entry or Consul key `slot` to `servers`.
     pub(crate) fn routed(&self, key: &ClusterKey, slot: &Slot, servers: BTreeSet<ServerAddr>) {
         if let Some(state) = self.lock().clusters.get_mut(key).and_then(|entry| entry.slots.get_mut(slot)) {
             state.routed = servers;

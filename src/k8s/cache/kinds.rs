@@ -103,7 +103,7 @@ impl Trim for DeserializeGuard<MysqlFleet> {
     }
 }
 
-/// Keeps what [`crate::controllers::cluster::dereference::servers_of`] reads.
+/// Keeps only the pod fields that [`crate::controllers::cluster::dereference::servers_of`] reads.
 impl Trim for Pod {
     fn trim(&mut self) {
         let field = format!("the labels of pod {}", self.name_any());
@@ -123,9 +123,9 @@ impl Trim for Pod {
     }
 }
 
-/// Keeps the zone and the region.
+/// Keeps only a node's zone and region labels.
 impl Trim for PartialObjectMeta<Node> {
-    /// There can be thousands of nodes, and users of a namespace cannot inflate them.
+    /// Use large pages: there can be thousands of nodes, and users of a namespace cannot inflate them.
     const PAGE: u32 = 500;
 
     fn trim(&mut self) {

@@ -11,11 +11,11 @@ use crate::api::FINALIZER_RECOVERY;
 /// Key prefixes of the labels and annotations that the operator reads: its own, and the marks of GitOps tools.
 const PREFIXES: [&str; 4] =
     ["mysql.baton.dev/", "argocd.argoproj.io/", "kustomize.toolkit.fluxcd.io/", "helm.toolkit.fluxcd.io/"];
-/// Entries kept of each map and list in the metadata.
+/// Maximum number of entries kept of each map and list in a cached object's metadata.
 const ENTRIES_MAX: usize = 32;
-/// Field managers kept.
+/// Maximum number of `managedFields` entries kept of a cached object.
 const MANAGERS_MAX: usize = 8;
-/// Characters kept of an annotation.
+/// Maximum number of characters kept of an annotation's value.
 const VALUE_LEN_MAX: usize = 2048;
 /// Longest key that Kubernetes allows for a label or an annotation, with the `f:` of `managedFields`.
 const KEY_LEN_MAX: usize = 319;

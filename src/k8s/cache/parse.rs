@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 /// Levels of nesting that are kept. No field that the operator reads is nearly as deep.
 const DEPTH_MAX: usize = 64;
 
-/// Parses an object. Values below [`DEPTH_MAX`] and invalid times in `managedFields` become null.
+/// Parses an object. Values nested deeper than [`DEPTH_MAX`] and invalid times in `managedFields` become null.
 pub(super) fn parse<'de, K: DeserializeOwned, D: Deserializer<'de>>(deserializer: D) -> Result<K, D::Error> {
     let mut object = Shallow(DEPTH_MAX).deserialize(deserializer)?;
     let managers = object.pointer_mut("/metadata/managedFields").and_then(Value::as_array_mut);

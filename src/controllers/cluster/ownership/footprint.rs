@@ -14,7 +14,7 @@ use crate::core::model::{
     version::Flavor,
 };
 
-/// The values that one server reports at all of its addresses.
+/// Identifying values that a server reports, whichever address it is reached at.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     /// `server_uuid`, or `server-id:N` on MariaDB.
@@ -27,11 +27,11 @@ pub(super) struct Identity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Member {
     identity: Identity,
-    /// False on MariaDB.
+    /// The server has a `server_uuid`. False on MariaDB.
     has_uuid: bool,
     /// The spec lists or selects the server.
     named: bool,
-    /// The server has a source in this cluster.
+    /// The server replicates from a server of this cluster.
     replicates: bool,
     /// The source addresses, as configured on this server, of its channels from the top of this cluster.
     root_sources: BTreeSet<ServerAddr>,
@@ -41,19 +41,22 @@ struct Member {
     replica_hosts: BTreeSet<String>,
 }
 
-/// The evidence that is required to treat two members as one server.
+/// The evidence that is required to treat servers of two clusters as the same server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// Like `Confirmed`, but a server without a `server_uuid` must have the same address. Required to stop an owner in
     /// another namespace, because any server can be configured with the `server_id` and host name of another.
     Unguessable,
-    /// Equal identities, plus an equal address or common connected replicas. Required to start a conflict.
+    /// Equal server identities, plus an equal address or common connected replicas. Required to start an ownership
+    /// conflict.
     Confirmed,
-    /// Equal identities alone. Sufficient to keep a conflict, because replicas disconnect during a failover.
+    /// Equal server identities alone. Sufficient to keep an ownership conflict, because replicas disconnect during a
+    /// failover.
     Identity,
 }
 
-/// The servers of one cluster. It contains no value that changes while the topology is stable.
+/// The servers of one cluster, for comparison with other clusters. Holds no value that changes while the topology is
+/// stable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Footprint {
     primary: Option<ServerAddr>,
@@ -63,7 +66,8 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// The footprint of a snapshot. A server that stopped answering keeps the identity of its last probe.
+    /// Extracts a cluster's servers from its snapshot. A server that stopped answering keeps the identity of its last
+    /// probe.
     #[must_use]
     pub fn of(snapshot: &Snapshot, policy: &Policy) -> Self {
         let observed = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
@@ -89,7 +93,7 @@ impl Footprint {
         Self { primary: snapshot.primary.clone(), members, probed }
     }
 
-    /// The footprint of a cluster that is not probed at all.
+    /// Returns the empty server set of a cluster that is not probed at all.
     pub(super) fn empty() -> Self {
         Self { probed: true, ..Self::default() }
     }
@@ -161,7 +165,7 @@ impl Member {
             server_id: reported.server_id,
             hostname: reported.hostname.clone(),
         };
-        // Entries with a port hold `report_host`, which unrelated clusters can have in common.
+        // Skip the replicas that have a port: their host is `report_host`, which unrelated clusters can have in common.
         let connected = seen.downstream.iter().filter(|replica| replica.port.is_none());
         Self {
             identity,

@@ -59,12 +59,13 @@ pub(super) fn render(
         }
     };
     let found = view.quarantined.iter().map(render);
-    // Keep the entry of a server that this leader has not evaluated yet. An earlier leader may have known more.
+    // Keep the quarantine entry of a server that this leader has not evaluated yet. An earlier leader may have known
+    // more.
     let unknown = |old: &&QuarantineStatus| {
         let addr = old.address.parse::<ServerAddr>();
         addr.is_ok_and(|addr| view.unjudged.contains(&addr) && view.quarantined.iter().all(|one| one.server != addr))
     };
-    // Keep the entry of a server whose rebuild has started until the result of the rebuild is known.
+    // Keep the quarantine entry of a server whose rebuild has started until the result of the rebuild is known.
     let rebuilding = |old: &&QuarantineStatus| {
         must_keep_entry(old) && view.quarantined.iter().all(|one| one.server.to_string() != old.address)
     };
@@ -78,7 +79,7 @@ pub(super) fn render(
 const GREW_REASON: &str = "this old primary has gained errant transactions since the first probe after it was \
              replaced, so clients may have seen them commit";
 
-/// Checks whether an old primary has gained errant transactions since its entry was written.
+/// Checks whether an old primary has gained errant transactions since its quarantine entry was written.
 fn grew(old: &QuarantineStatus, now: &Quarantined) -> bool {
     let before = old.extra.as_ref().and_then(|extra| extra.set.as_ref()).and_then(|set| set.parse::<GtidSet>().ok());
     let grew = before.zip(now.extra.as_ref()).is_some_and(|(before, now)| !before.contains(now));

@@ -1,4 +1,4 @@
-//! Conversion between `status.primaryWorkload` and the core's form of it.
+//! Converts between `status.primaryWorkload` and the core's `Recorded` type.
 
 use std::collections::BTreeSet;
 

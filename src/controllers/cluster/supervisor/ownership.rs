@@ -22,7 +22,8 @@ use crate::{
     },
 };
 
-/// Reports the cluster's servers whenever the engine publishes them, and at least once per round, until the engine stops.
+/// Reports the cluster's servers to the ownership registry whenever the engine publishes them, and at least once per
+/// `ROUND`, until the engine stops.
 pub(super) async fn report(
     owners: Owners,
     key: ClusterKey,
@@ -43,13 +44,13 @@ pub(super) async fn report(
     }
 }
 
-/// Returns a check of whether the object owns its topology at that moment.
+/// Returns a function that checks whether the MysqlCluster owns its topology at the time of the call.
 pub(super) fn is_owner(ownership: Option<watch::Receiver<Ownership>>) -> impl Fn() -> bool + Send + Sync {
     move || ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner)
 }
 
-/// Whether a view may be written to the status. Only the owner records a primary, because an object with a recorded
-/// primary acts immediately after an operator restart.
+/// Checks whether the engine's cluster view may be written to the status. Only the topology's owner records a primary,
+/// because a MysqlCluster with a recorded primary acts immediately after an operator restart.
 pub(super) fn visible(view: &ClusterView, ownership: &Ownership) -> bool {
     match ownership {
         Ownership::Owner => true,
@@ -58,7 +59,8 @@ pub(super) fn visible(view: &ClusterView, ownership: &Ownership) -> bool {
     }
 }
 
-/// The state of an object in conflict, in the form that the HTTP API has for refused objects.
+/// Presents a MysqlCluster whose topology belongs to another one as a rejected cluster, for the HTTP API. Returns
+/// `None` if there is no such conflict.
 pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Option<ClusterResources> {
     let (Ownership::Conflict(conflict), Some(desired)) = (ownership, &resources.desired) else { return None };
     let refusal = Refusal {
@@ -71,12 +73,13 @@ pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Op
     Some(ClusterResources { desired: None, refusal: Some(refusal), objects: resources.objects.clone() })
 }
 
-/// Logs the start and the end of a conflict once, and keeps the condition metrics in step with the status.
+/// Logs the start and the end of a topology ownership conflict once, and keeps the condition metrics consistent with
+/// the status.
 #[derive(Debug, Default)]
 pub(super) struct ConflictLog(Option<Problem>);
 
 impl ConflictLog {
-    /// Returns the conflict that the status must report.
+    /// Returns the ownership conflict that the status must report, if any.
     pub(super) fn update(&mut self, cluster: &ClusterKey, ownership: &Ownership, metrics: &Metrics) -> Option<Problem> {
         let problem = match ownership {
             Ownership::Conflict(conflict) => Some(conflict.problem()),

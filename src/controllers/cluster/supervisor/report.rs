@@ -42,7 +42,8 @@ const ROUTING_RETRY: Duration = Duration::from_secs(2);
 /// Time for which new analyses are not reported during a recovery, because the recovery itself causes them. Most
 /// recoveries finish sooner.
 const ANALYSES_FREEZE: Duration = Duration::from_secs(30);
-/// Time for which a cluster may be unmanaged before pending requests for it are refused.
+/// Time for which a cluster may be unmanaged before its pending failover, switchover and operation requests are
+/// refused.
 const UNMANAGED_GRACE: Duration = Duration::from_secs(3);
 
 /// Writes the status, routing, Events and metrics of one cluster.
@@ -52,19 +53,20 @@ pub(super) struct StatusReporter {
     status: watch::Sender<Option<StatusInput>>,
     was_leader: bool,
     collector: GarbageCollector,
-    /// Objects at the time when record progress was last copied into the MysqlSwitchover statuses.
+    /// The cluster's objects as of the last time that MysqlFailover progress was copied into the MysqlSwitchover
+    /// statuses.
     synced: Option<Objects>,
     ensured: Option<(Arc<Routing>, Instant)>,
     failed: Option<(Problem, Instant)>,
-    /// View that was last reported in logs, metrics and Events.
+    /// Cluster view that was last reported in logs, metrics and Events.
     reported: Option<ClusterView>,
-    /// Time at which the reported view last entered or left a recovery.
+    /// Time at which the reported cluster view last showed the start or end of a recovery.
     recovery_changed_at: Instant,
     event_limiter: EventRateLimiter,
     /// Time since which the cluster has been unmanaged, because its spec is invalid or it conflicts with another
     /// cluster.
     unmanaged_since: Option<Instant>,
-    /// UIDs of the requests that were last refused because the cluster is unmanaged.
+    /// UIDs of the failover, switchover and operation requests that were last refused because the cluster is unmanaged.
     refused: Vec<String>,
     exports: Exports,
     conflict: ConflictLog,
@@ -108,15 +110,16 @@ impl StatusReporter {
         let view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
         let conflict = self.conflict.update(&self.key, ownership, &self.shared.metrics);
         if conflict.is_some() {
-            // The metrics are set again when this object takes over.
+            // Forget the reported view, so that the metrics are set again when this MysqlCluster becomes the topology's
+            // owner.
             self.reported = None;
         }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
         if leads {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
-            // Delete old records only after every MysqlSwitchover shows its outcome. An unfinished switchover whose
-            // record is gone would be started again.
+            // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
+            // switchover whose record is gone would be started again.
             if self.sync_switchovers(resources).await {
                 self.collector.collect(resources).await;
             }
@@ -139,7 +142,8 @@ impl StatusReporter {
         self.publish_status(resources, view, routes, conflict);
     }
 
-    /// Logs the changes in the view and updates the metrics. The leader also publishes Events on the MysqlCluster.
+    /// Logs the changes in the cluster view and updates the metrics. The leader also publishes Events on the
+    /// MysqlCluster.
     fn emit_changes(&mut self, resources: &ClusterResources, view: &ClusterView, leads: bool) {
         if self.reported.as_ref().and_then(|reported| reported.recovering) != view.recovering {
             self.recovery_changed_at = Instant::now();
@@ -182,7 +186,8 @@ impl StatusReporter {
     ) {
         let problem = conflict.or_else(|| resources.refusal.as_ref().map(|refusal| refusal.problem.clone()));
         if view.is_none() && problem.is_none() {
-            // There is no view yet. Keep the status that an earlier process wrote, which is more informative.
+            // The engine has no view of the cluster yet. Keep the status that an earlier process wrote, which is more
+            // informative.
             return;
         }
         let spec = resources.desired.as_ref();
@@ -266,16 +271,16 @@ impl StatusReporter {
         }
     }
 
-    /// Refuses pending requests for a cluster that cannot be managed, unless the problem clears within a short grace
-    /// period.
+    /// Refuses the pending failover, switchover and operation requests of a cluster that cannot be managed, unless the
+    /// problem clears within a short grace period.
     async fn refuse_requests(&mut self, resources: &ClusterResources, problem: Option<&Problem>) {
         let Some(problem) = problem else {
             self.unmanaged_since = None;
             return;
         };
         let since = *self.unmanaged_since.get_or_insert_with(Instant::now);
-        // This excludes requests that are scheduled for later. They are refused when they become due, if the cluster is
-        // still unmanaged.
+        // The history omits user requests that are scheduled for later. They are refused when they become due, if the
+        // cluster is still unmanaged.
         let history = inputs::history(&resources.objects, &self.key);
         let requests = history.requests.iter().map(|request| request.uid.clone());
         let operations = history.operations.iter().flatten().map(|operation| operation.uid.clone());
@@ -289,8 +294,8 @@ impl StatusReporter {
         }
     }
 
-    /// Copies the progress of records into the status of their MysqlSwitchover objects. Returns false if a write
-    /// failed.
+    /// Copies the progress of MysqlFailover records into the status of their MysqlSwitchover objects. Returns false if
+    /// a write failed.
     async fn sync_switchovers(&mut self, resources: &ClusterResources) -> bool {
         let now = &resources.objects;
         if self.synced.as_ref().is_some_and(|before| before.same(now)) {

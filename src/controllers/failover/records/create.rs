@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl Records {
-    /// Creates the record, or reads it if it already exists.
+    /// Creates the `MysqlFailover` record, or reads it if it already exists.
     pub(super) async fn create(
         &self,
         cluster: &StoredCluster,
@@ -32,10 +32,11 @@ impl Records {
             Ok(created) => Ok(created),
             Err(error) if error.is_forbidden() => Err(JournalError::Forbidden(error.to_string())),
             Err(error) if error.is_refusal() && !error.is_already_exists() => Err(unavailable(&error)),
-            // The record exists, or may exist: a create can take effect and still return an error.
+            // The `MysqlFailover` exists, or may exist: a create can take effect and still return an error.
             Err(error) => {
                 let found = self.record(name).await.map_err(|_| unavailable(&error))?;
-                // Reuse a record that Baton created but never started, even if it describes the cause differently.
+                // Reuse a `MysqlFailover` that Baton created but never started, even if it describes the cause
+                // differently.
                 let never_started = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
                 let ours = never_started && is_same_failover(&found.spec, &wanted.spec);
                 if found.spec != wanted.spec && !ours {
@@ -49,8 +50,8 @@ impl Records {
     }
 }
 
-/// Checks whether two records describe the same failover. An epoch has one failover of its primary, and one for each
-/// intermediate primary.
+/// Checks whether two `MysqlFailover` specs describe the same failover. An epoch has one failover of its primary, and
+/// one for each intermediate primary.
 fn is_same_failover(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
     let server = wanted.role == LostRole::Primary || found.cause.server == wanted.cause.server;
     found.cluster_name == wanted.cluster_name && found.role == wanted.role && server

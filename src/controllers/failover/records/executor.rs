@@ -32,10 +32,10 @@ const START_MS: u64 = 10_000;
 /// It is shorter, because the Job has had time to start.
 const COMPLETE_MS: u64 = 5_000;
 
-/// State of a record from the point of view of its Job.
+/// State of a `MysqlFailover` record from the point of view of its failover Job.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DelegationState {
-    /// The leader has handed the record to the Job, which may acquire the executor lease.
+    /// The leader has handed the recovery to the Job, which may acquire the executor lease.
     Left,
     /// The leader is still executing the recovery, and may hand it to the Job later.
     Waiting,
@@ -43,7 +43,7 @@ pub enum DelegationState {
     Over(String),
 }
 
-/// Returns the state of a record for the Job process with the identity `identity`.
+/// Returns the state of a `MysqlFailover` for the Job process with the identity `identity`.
 #[must_use]
 pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
     let Some(status) = &record.status else { return DelegationState::Waiting };
@@ -67,8 +67,8 @@ pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationSta
     }
 }
 
-/// Returns how long the leader must wait before it takes over an unfinished record that is handed to a Job or leased by
-/// one. Returns `None` if the leader need not wait.
+/// Returns how long the leader must wait before it takes over an unfinished recovery that is handed to a Job or leased
+/// by one. Returns `None` if the leader need not wait.
 pub(super) fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     let status = record.status.as_ref()?;
     let job = status.job.as_ref().filter(|job| job.message.is_none())?;
@@ -87,15 +87,16 @@ pub(super) fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
 }
 
-/// Checks whether the record has already been handed to its Job, so that the write that hands it over can be skipped.
+/// Checks whether the recovery has already been handed to its Job, so that the status write that hands it over can be
+/// skipped.
 pub(super) fn is_delegated(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool {
     let ours = before.executor.as_ref() == Some(&recovery.executor);
     let usable = before.job.as_ref().is_some_and(|job| job.message.is_none());
     usable && !ours && (before.executor.is_none() || before.claim.is_some())
 }
 
-/// Returns `status.claim` for an ordinary write of the record, or `None` if the writer is not a Job. The renewal time
-/// is kept, because any change to the record already shows that the Job is alive.
+/// Returns `status.claim`, the executor lease, for an ordinary write of a `MysqlFailover`, or `None` if the writer is
+/// not a Job. The renewal time is kept, because any change to the object already shows that the Job is alive.
 pub(super) fn claim(before: &MysqlFailoverStatus, lease_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
     let renewed = before.claim.as_ref().map(|claim| claim.renew_time.clone());
     let renew_time = renewed.unwrap_or(MicroTime(now));
@@ -161,8 +162,8 @@ impl Records {
         Ok(recovery)
     }
 
-    /// Checks whether `executor` may take over the record as it was just read. If the leader takes it from a Job,
-    /// stores the reason in `recovery`.
+    /// Checks whether `executor` may take over the `MysqlFailover` as it was just read. If the leader takes it from a
+    /// Job, stores the reason in `recovery`.
     fn check_takeover(
         &self,
         record: &MysqlFailover,
@@ -188,7 +189,8 @@ impl Records {
         }
     }
 
-    /// Hands the record to its Job by writing it without an executor. This process must be the current executor.
+    /// Hands a recovery to its Job by writing its `MysqlFailover` without an executor. This process must be the current
+    /// executor.
     ///
     /// # Errors
     /// As [`Self::begin`].
@@ -226,7 +228,7 @@ impl Records {
         Err(contended("MysqlFailover", name))
     }
 
-    /// Reads the record `name` and returns its state for the Job process with the identity `identity`.
+    /// Reads the `MysqlFailover` `name` and returns its state for the Job process with the identity `identity`.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].

@@ -1,8 +1,8 @@
 //! Adds the recovery finalizer when a recovery begins, and removes it when the recovery finishes.
 //!
-//! The finalizer is in place before the first receiver is stopped, without an additional round trip: a new record is created
-//! with it, and the `MysqlCluster` is patched concurrently. A failure here never fails a recovery, because
-//! `k8s::controller::finalizers` corrects a missing or leftover finalizer.
+//! The finalizer is in place before the first receiver is stopped, without an additional round trip: a new
+//! `MysqlFailover` is created with it, and the `MysqlCluster` is patched concurrently. A failure here never fails a
+//! recovery, because `controllers::failover::finalizers` corrects a missing or leftover finalizer.
 
 use std::{fmt::Debug, pin::pin, time::Duration};
 
@@ -29,8 +29,8 @@ use crate::{
 /// Longest time by which a slow patch of the `MysqlCluster` delays a recovery.
 const PATCH_MARGIN: Duration = Duration::from_millis(100);
 
-/// From this many concurrent recoveries on, patches are left to the controller, whose writes have a low priority. Otherwise
-/// they would queue at the API server in front of the writes that other failovers wait for.
+/// Number of concurrent recoveries from which finalizer patches are left to the finalizer controller, whose writes have
+/// a low priority. Otherwise they would queue at the API server in front of the writes that other failovers wait for.
 const BUSY: usize = 4;
 
 /// Checks whether an object has the recovery finalizer.
@@ -69,7 +69,7 @@ where
 }
 
 impl Records {
-    /// Makes this store add and remove the recovery finalizer. It makes no patches while the limiter `limiter` shows many
+    /// Makes this store add and remove the recovery finalizer. It makes no patches while `limiter` shows many
     /// concurrent recoveries.
     #[must_use]
     pub fn with_finalizers(self, limiter: RecoveryLimiter) -> Self {
@@ -94,17 +94,18 @@ impl Records {
         }
     }
 
-    /// Adds the finalizer to a record that a user created, and returns the newest known version.
+    /// Adds the finalizer to a `MysqlFailover` that a user created, and returns the newest known version.
     pub(super) async fn protect_request(&self, record: MysqlFailover) -> MysqlFailover {
         self.try_set(&self.records, record.meta(), true).await.unwrap_or(record)
     }
 
-    /// Removes the finalizer from the record that has just finished, and from the cluster.
+    /// Removes the finalizer from the `MysqlFailover` that has just finished, and from the `MysqlCluster`.
     pub(super) async fn release(&self) {
         let newest = self.newest.lock().await.take_if(|record| self.patches() && is_set(record.meta()));
         let Some(record) = newest else { return };
         let cluster = async {
-            // The controller releases a cluster that is being deleted, after it has checked for other running recoveries.
+            // Leave a cluster that is being deleted to the finalizer controller, which first checks for other running
+            // recoveries.
             let cluster = self.cluster().await.ok().filter(|it| it.meta().deletion_timestamp.is_none())?;
             self.try_set(&self.clusters, cluster.meta(), false).await
         };

@@ -50,11 +50,11 @@ pub struct History {
     pub relocations: Vec<Earlier>,
     /// Name of a recovery of an intermediate primary that has started and not finished.
     pub relocating: Option<String>,
-    /// Name and parse error of each record that cannot be read.
+    /// Name and parse error of each `MysqlFailover` that cannot be read.
     pub unreadable: Vec<(String, String)>,
 }
 
-/// Checks whether Baton created the record, rather than a user.
+/// Checks whether Baton created the `MysqlFailover`, rather than a user.
 fn made_by_baton(record: &MysqlFailover) -> bool {
     record.labels().contains_key(LABEL_CLUSTER)
 }
@@ -72,7 +72,7 @@ fn epoch(record: &MysqlFailover) -> Epoch {
     Epoch(epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default())
 }
 
-/// Builds the history of `cluster` at `now`. Records of other clusters are ignored.
+/// Builds the recovery history of `cluster` at `now`. The `MysqlFailover` records of other clusters are ignored.
 #[must_use]
 pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> History {
     let mut own: Vec<_> = records.iter().filter(|record| record.spec.cluster_name == cluster).collect();
@@ -101,7 +101,8 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
                 history.last = Some(recovery);
             }
             Ok(_) => {}
-            // A request that was refused immediately never had a complete status, so it does not count as unreadable.
+            // A user's failover request that was refused immediately never had a complete status, so it does not count
+            // as unreadable.
             Err(_) if phase == Phase::Refused => {}
             Err(error) => history.unreadable.push((record.name_any(), error.to_string())),
         }
@@ -129,7 +130,7 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
     })
 }
 
-/// Returns the records that are finished in `now` but were not in `before`, each with its final phase.
+/// Returns the `MysqlFailover` records that are finished in `now` but were not in `before`, each with its final phase.
 pub fn ended<'a>(before: &[MysqlFailover], now: &'a [MysqlFailover]) -> Vec<(Phase, &'a MysqlFailover)> {
     let final_phase = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
     let already_finished: BTreeSet<_> =
@@ -143,7 +144,8 @@ fn age_ms(record: &MysqlFailover, now: Timestamp) -> u64 {
     u64::try_from(age_ms).unwrap_or_default()
 }
 
-/// Converts the record of an intermediate primary's recovery. Returns `None` if it names no valid server address.
+/// Summarizes the `MysqlFailover` of an intermediate primary's recovery. Returns `None` if it names no valid server
+/// address.
 fn earlier(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Option<Earlier> {
     let status = record.status.as_ref()?;
     let left = status.pending_replicas.iter().chain(&status.lost_replicas);
@@ -169,8 +171,8 @@ fn past(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Past {
     }
 }
 
-/// Converts a record that has not started into a user's failover request. Returns `None` if Baton created the record
-/// and has yet to write its status.
+/// Converts a `MysqlFailover` that has not started into a user's failover request. Returns `None` if Baton created the
+/// object and has yet to write its status.
 fn request(record: &MysqlFailover) -> Option<Request> {
     if made_by_baton(record) {
         return None;
@@ -249,7 +251,7 @@ pub fn surplus<'a>(
     let mut own: Vec<_> =
         records.iter().filter(|record| record.spec.cluster_name == cluster).filter(finished).collect();
     own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.began())));
-    // Always keep the newest record that replaced a primary, because it identifies the old primary.
+    // Always keep the newest `MysqlFailover` that replaced a primary, because it identifies the old primary.
     let replaced =
         |record: &&MysqlFailover| phase(record).is_some_and(Phase::promoted) && kind(record) != RecoveryKind::Reopen;
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;

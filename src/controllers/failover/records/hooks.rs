@@ -1,5 +1,6 @@
-//! Stores hook runs in `status.hooks` of a record. The planned runs are part of the record's first write. Their results
-//! are written only after the recovery has finished, so that they cannot cause conflicts for the recovery's own writes.
+//! Stores hook runs in `status.hooks` of a `MysqlFailover` record. The planned runs are part of the record's first
+//! write. Their results are written only after the recovery has finished, so that they cannot cause conflicts for the
+//! recovery's own writes.
 
 use super::{CAS_ATTEMPTS_MAX, Records, contended, params, record_error, translate::recovery_of, unavailable};
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
     k8s::{conditions::cut, deadline::within, jobs::Outcome},
 };
 
-/// Longest message, in bytes.
+/// Longest message of a hook run in the status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Progress or result of one hook run.
@@ -23,14 +24,14 @@ pub struct HookRunState {
     pub run: Run,
     /// Name of the hook's Job, or `None` if none was created.
     pub job: Option<String>,
-    /// Progress of the run.
+    /// Progress of the hook run.
     pub outcome: Outcome,
     /// Final output of the hook, if it succeeded.
     pub said: Option<String>,
 }
 
 impl HookRunState {
-    /// Creates a pending run that has no Job yet.
+    /// Creates a pending hook run that has no Job yet.
     #[must_use]
     pub fn fresh(run: Run) -> Self {
         Self { run, job: None, outcome: Outcome::Pending, said: None }

@@ -62,7 +62,7 @@ impl Records {
     }
 }
 
-/// Builds the status of a request that is refused before it starts.
+/// Builds the status of a user's `MysqlFailover` that is refused before it starts.
 fn refused(found: &MysqlFailover, reason: &str) -> MysqlFailoverStatus {
     let now = Timestamp::now();
     let (generation, before) = (found.metadata.generation, found.status.clone().unwrap_or_default());

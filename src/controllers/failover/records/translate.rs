@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// Reasons why a stored record cannot be parsed.
+/// Reasons why a stored `MysqlFailover` cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// A field that every started recovery has is missing.
@@ -69,7 +69,7 @@ fn set(text: &str) -> Result<GtidSet, RecordError> {
     Ok(GtidSet::try_from(text.to_owned())?)
 }
 
-/// Converts a cause to `spec.cause` of a record.
+/// Converts the cause of a recovery to `spec.cause` of a `MysqlFailover`.
 #[must_use]
 pub fn cause_of(cause: &Cause) -> FailoverCause {
     FailoverCause {
@@ -79,7 +79,7 @@ pub fn cause_of(cause: &Cause) -> FailoverCause {
     }
 }
 
-/// Converts the failed server's role to `spec.role` of a record.
+/// Converts the failed server's role to `spec.role` of a `MysqlFailover`.
 #[must_use]
 pub fn role_of(part: FailedRole) -> LostRole {
     match part {
@@ -88,7 +88,7 @@ pub fn role_of(part: FailedRole) -> LostRole {
     }
 }
 
-/// Converts `spec.role` of a record to its core form.
+/// Converts `spec.role` of a `MysqlFailover` to the failed server's role in the core.
 #[must_use]
 pub fn read_role(role: LostRole) -> FailedRole {
     match role {
@@ -97,8 +97,8 @@ pub fn read_role(role: LostRole) -> FailedRole {
     }
 }
 
-/// Converts a recovery to the status of its record. The caller fills in the conditions, the executor lease, the
-/// observed generation and a missing start time.
+/// Converts a recovery to the status of its `MysqlFailover`. The caller fills in the conditions, the executor lease,
+/// the observed generation and a missing start time.
 #[must_use]
 pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
     MysqlFailoverStatus {
@@ -212,7 +212,7 @@ fn lost_of(loss: &Loss) -> LostStatus {
     }
 }
 
-/// Converts a step to its status entry.
+/// Converts a step of a recovery to its entry in the status.
 #[must_use]
 pub fn step_of(step: &StepRecord) -> StepStatus {
     let (outcome, reason) = match &step.outcome {
@@ -246,7 +246,7 @@ fn hook_of(run: &Run) -> HookStatus {
     HookStatus { name, on, job: None, outcome: HookOutcome::Pending, message: None }
 }
 
-/// Parses the record of a started recovery.
+/// Parses the `MysqlFailover` of a started recovery.
 ///
 /// # Errors
 /// [`RecordError`] if the recovery never started, or if another writer has made its status invalid.

@@ -10,7 +10,7 @@ use encoding_rs::{CoderResult, Encoding, GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS
 pub(super) fn decode<'a>(body: &'a [u8], charset: Option<&str>, most: usize) -> Option<(Cow<'a, str>, Option<String>)> {
     let (marked, body) = match (Encoding::for_bom(body), body) {
         (Some((encoding, length)), _) => (Some(encoding), body.get(length..)?),
-        // JSON starts with an ASCII character.
+        // Without a byte order mark, detect UTF-16 by its zero byte: JSON starts with an ASCII character.
         (None, [0, 1..=0x7f, ..]) => (Some(UTF_16BE), body),
         (None, [1..=0x7f, 0, ..]) => (Some(UTF_16LE), body),
         (None, _) => (None, body),

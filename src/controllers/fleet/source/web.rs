@@ -50,8 +50,8 @@ async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result
         (reader, page, length) = fetch(&request, pointer, reader).await.map_err(in_page)?;
         warning = warning.or(page.warning);
         bytes += length;
-        // Keep the highest total. If a row is deleted between two requests, later rows shift and one of them is
-        // skipped.
+        // Keep the highest reported row count. If a row is deleted between two page requests, later rows shift and one
+        // of them is skipped.
         total_rows = page.hints.total_rows.max(total_rows);
         total_pages = page.hints.total_pages.max(total_pages);
         let rows = reader.rows();
@@ -76,7 +76,7 @@ async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result
             (None, None) if number < total_pages => break Some(format!("{number} of {total_pages} pages were read")),
             (None, None) => break None,
         }
-        // `$(` would be taken for a hook variable.
+        // Escape `$(` in the URL, which the HTTP client would treat as a hook variable.
         request.url = url.as_str().replace("$(", "$%28");
     };
     let mut inventory = reader.finish();

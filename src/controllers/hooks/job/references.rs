@@ -13,7 +13,7 @@ use crate::{
     k8s::jobs::pod::text as variable,
 };
 
-/// Prefix of the name of a variable's plain copy.
+/// Name prefix of the copy of a hook variable that has no shell syntax.
 const COPY: &str = "BATON_PLAIN_";
 
 /// Points the container's `$(NAME)` references to plain copies, without shell syntax, of the event variables in `event_vars`.
@@ -45,9 +45,10 @@ pub(super) fn make_plain(container: &mut Container, event_vars: &[(&'static str,
     container.env = Some(copies.chain(env).collect());
 }
 
-/// The plain copies of one container.
+/// The copies without shell syntax of one container's hook variables.
 struct Copies {
-    /// For each name that holds unsafe text: the original variable and its plain value.
+    /// For each environment variable that holds shell syntax: the original hook variable, and its value without that
+    /// syntax.
     by_name: BTreeMap<String, (&'static str, String)>,
     /// Names and values of the copies that are referenced.
     used: BTreeMap<String, String>,

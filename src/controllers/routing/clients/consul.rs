@@ -100,8 +100,8 @@ impl ConsulKeys {
         timeout(limit, work).await.unwrap_or_else(|_| Err(ConsulError::Late(self.url.clone())))
     }
 
-    /// Reads the server that the key currently names. If the key is a part of another one, such as `KEY/port`, that
-    /// other key counts.
+    /// Reads the server address that the Consul key currently holds. For a subkey such as `KEY/port`, reads `KEY`
+    /// instead.
     pub(crate) async fn current(&self, limit: Duration) -> Result<Option<ServerAddr>, ConsulError> {
         let parent = Self { key: consul_keys::parent(&self.key).to_owned(), ..self.clone() };
         let known = timeout(limit, parent.read(limit)).await.map_err(|_| ConsulError::Late(self.url.clone()))??;
