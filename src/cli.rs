@@ -281,12 +281,12 @@ impl Signals {
     }
 }
 
-/// Prints one line.
+/// Prints one line on standard output, with control characters escaped.
 fn print_line(text: &str) {
     let _ignored = writeln!(std::io::stdout(), "{}", printable::line(text));
 }
 
-/// Prints an error on one line.
+/// Prints an error as one line on standard error, and returns `code` as the exit code.
 fn fail(error: &str, code: u8) -> ExitCode {
     let _ignored = writeln!(std::io::stderr(), "error: {}", printable::line(error));
     ExitCode::from(code)

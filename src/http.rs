@@ -7,6 +7,6 @@ pub mod openapi;
 pub mod orchestrator;
 pub mod ui;
 
-// Paths of earlier releases.
+// Module paths of earlier releases, kept as aliases.
 #[doc(hidden)]
 pub use self::{openapi as description, ui as page};

@@ -27,7 +27,8 @@ use report::Report;
 
 use crate::core::report::printable;
 
-/// Maximum number of errors in a refusal, and of warnings or notes of one kind in a report.
+/// Maximum number of errors listed for a file that cannot be imported, and of warnings or notes of one kind in a
+/// report.
 const PROBLEMS_MAX: usize = 20;
 /// Maximum length of a name or value that a message quotes, in characters.
 const QUOTED_LEN_MAX: usize = 64;

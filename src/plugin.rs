@@ -66,7 +66,7 @@ impl CommandOutcome {
     }
 }
 
-/// Whether and how long a command waits for the operator to process its request.
+/// Whether and how long a command waits for the operator to process the action that it requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wait {
     /// Whether to wait.

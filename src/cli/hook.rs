@@ -25,7 +25,7 @@ use crate::{
 /// Key in an `http` hook's Secret that holds the CA for verifying the server. All other keys are sent as headers.
 const CA: &str = "ca.crt";
 /// Path of the container's termination message. Kubernetes copies the file to the pod's status, and Baton copies it
-/// from there to the record.
+/// from there to the hook run's status in the MysqlFailover record.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
 #[derive(Debug, Subcommand)]
@@ -136,8 +136,8 @@ pub(super) fn run(hook: Hook) -> ExitCode {
     report(&outcome, Path::new(TERMINATION_LOG))
 }
 
-/// Prints the result and returns the exit code. A success is also written to the termination log. A failure is not,
-/// because Kubernetes then uses the end of the container's log as the termination message.
+/// Prints the hook's result and returns the exit code. A success is also written to the termination log. A failure is
+/// not, because Kubernetes then uses the end of the container's log as the termination message.
 fn report(outcome: &Result<String, String>, termination_log: &Path) -> ExitCode {
     match outcome {
         Ok(message) => {
@@ -170,7 +170,7 @@ async fn send(args: Http) -> Result<String, String> {
         body: args.body,
         timeout: Duration::from_secs(args.limit.timeout_seconds),
     };
-    // An error page may quote the request's headers.
+    // An error page from the server may quote the request's headers, so their secret values must be redacted.
     let secrets = request.secret_headers.values().flat_map(|value| header_secrets(value));
     let status = http_client::send(&request, &variables()).await.map_err(|error| redact(&error, secrets))?;
     Ok(format!("the server responded with HTTP {status}"))

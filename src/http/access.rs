@@ -56,7 +56,7 @@ const NAME_LEN_MAX: usize = 512;
 /// Wildcard that matches every user in a list of users.
 const ALL_USERS: &str = "*";
 
-/// Authentication method.
+/// Authentication method of the API and the web page.
 #[derive(Debug, Clone)]
 pub enum Method {
     /// No authentication. Every client has full access, so the server must listen on a loopback address.
@@ -78,7 +78,7 @@ pub struct Settings {
     pub address: SocketAddr,
     /// Path prefix under which the API is also served. Empty for no prefix.
     pub prefix: String,
-    /// Authentication method.
+    /// Method by which API clients authenticate.
     pub method: Method,
     /// Users and groups with write permission.
     pub power: WriteAccess,
@@ -119,7 +119,7 @@ impl fmt::Debug for Access {
     }
 }
 
-/// An initialized [`Method`], with its runtime state.
+/// An initialized authentication [`Method`], with its runtime state.
 enum Authenticator {
     None,
     Basic(Users),

@@ -1,5 +1,5 @@
-//! The OpenAPI 3.1 description of the [API](super::orchestrator). It is generated from the same route table as the
-//! router.
+//! The OpenAPI 3.1 description of the [orchestrator-compatible API](super::orchestrator). It is generated from the same
+//! route table as the router.
 
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde::Serialize;
@@ -21,7 +21,7 @@ const ABOUT: &str = "Every call is a GET; HEAD is also accepted and changes noth
      enslave-siblings are aliases of the current ones, and a trailing slash is ignored. See \
      docs/orchestrator-api.md for the calls and docs/api-access.md for authentication.";
 
-/// Name and description of each parameter, and whether it is an integer.
+/// Name and description of each path or query parameter of the API, and whether it is an integer.
 const PARAMETERS: &[(&str, &str, bool)] = &[
     ("alias", "New alias of the cluster; an empty value removes the alias", false),
     ("below", "Host of the new replication source", false),
@@ -159,7 +159,7 @@ fn operation(call: &Call, schemas: &mut SchemaGenerator) -> Value {
     operation
 }
 
-/// Returns the schema of a successful response, or `None` for a call that never succeeds.
+/// Returns the schema of a successful response, or `None` for an API call that never succeeds.
 fn answer(answer: ResponseFormat, schemas: &mut SchemaGenerator) -> Option<Value> {
     match answer {
         ResponseFormat::Plain(shape) => Some(shape(schemas).to_value()),

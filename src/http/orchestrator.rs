@@ -33,7 +33,7 @@ pub mod timestamps;
 pub mod tree;
 pub(crate) mod unsupported;
 
-// Paths of earlier releases.
+// Module paths of earlier releases, kept as aliases.
 #[doc(hidden)]
 pub use self::{health as meta, operations as acts};
 
@@ -130,7 +130,7 @@ pub trait Clusters: Send + Sync + 'static {
     /// Requests an operation, switchover or failover on a cluster and waits until it ends.
     fn ask(&self, cluster: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult>;
 
-    /// Runs an operation to its end, and returns whether it had anything to do.
+    /// Runs a `MysqlOperation` until it ends, and returns whether it had anything to do.
     fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
         Box::pin(async move { self.ask(cluster, ActionRequest::Operation(Box::new(spec))).await.map(|_| true) })
     }
@@ -176,7 +176,7 @@ pub type AuditEntries = Vec<AuditEntry>;
 /// A cluster that the operator cannot manage, with its registration and failover records.
 pub type UnmanagedCluster = (ClusterKey, Arc<MysqlRegistrationSpec>, Arc<Vec<MysqlFailover>>);
 
-/// Spec of a requested operation.
+/// Spec of a `MysqlOperation` that an API client requests.
 pub type OperationSpec = MysqlOperationSpec;
 
 /// `MysqlOperation` resources, including their status.
@@ -204,7 +204,7 @@ type Parameters = Query<BTreeMap<String, String>>;
 /// Result of a handler.
 type ApiResult = Result<Response, ApiError>;
 
-/// Error message of a failed call.
+/// Error message of a failed API call.
 #[derive(Debug)]
 struct ApiError(String);
 
@@ -258,7 +258,7 @@ pub fn calls() -> Vec<Call> {
     table().calls
 }
 
-/// Returns the cluster that `hint` identifies, or all clusters if there is no hint.
+/// Returns the cluster that the name `hint` identifies, or all clusters if there is no hint.
 async fn select_clusters(backend: &Backend, hint: Option<&str>) -> Result<Vec<Cluster>, ApiError> {
     match hint {
         Some(hint) => Ok(vec![names::find(backend, hint).await?]),
@@ -297,17 +297,18 @@ struct Envelope<T> {
     details: T,
 }
 
-/// Builds a success envelope.
+/// Builds a success response in orchestrator's JSON envelope (`Code`, `Message`, `Details`).
 fn success(message: impl Into<String>, details: impl Serialize) -> Response {
     Json(Envelope { code: "OK", message: message.into(), details }).into_response()
 }
 
-/// Builds an error envelope with status 500.
+/// Builds an error response in orchestrator's JSON envelope, with HTTP status 500.
 fn error(message: impl Into<String>) -> Response {
     refused(StatusCode::INTERNAL_SERVER_ERROR, message)
 }
 
-/// Builds an error envelope with the given HTTP status. `orchestrator-client` ignores the status.
+/// Builds an error response in orchestrator's JSON envelope, with the given HTTP status. `orchestrator-client` ignores
+/// the status.
 pub(super) fn refused(status: StatusCode, message: impl Into<String>) -> Response {
     let envelope = Envelope { code: "ERROR", message: message.into(), details: Value::Null };
     (status, Json(envelope)).into_response()

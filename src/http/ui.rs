@@ -104,7 +104,7 @@ pub enum Change {
     Pause {
         /// True to pause, false to resume.
         paused: bool,
-        /// Requester.
+        /// User who requested the pause or resume.
         by: String,
         /// Reason that the user gave.
         reason: Option<String>,
@@ -120,21 +120,21 @@ pub enum Change {
     Acknowledge {
         /// Name of the failover record.
         record: String,
-        /// Requester.
+        /// User who acknowledged the recovery.
         by: String,
         /// Comment that the user gave.
         comment: Option<String>,
     },
 }
 
-/// Maintenance of a server.
+/// Maintenance of a server that a user requests on the web page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MaintenanceRequest {
     /// Time at which the maintenance expires.
     pub until: Timestamp,
     /// Reason that the user gave.
     pub reason: String,
-    /// Requester.
+    /// User who requested the maintenance.
     pub by: String,
 }
 
@@ -157,7 +157,8 @@ impl Part {
 struct Page {
     title: String,
     parts: Vec<Part>,
-    /// Rows of the table below the parts. Unlike parts, rows can be added and removed.
+    /// Rows of the table that follows the page's parts. A live update can add and remove rows, but can only replace
+    /// parts.
     rows: Vec<Part>,
 }
 

@@ -122,7 +122,7 @@ pub fn fleet(name: &str, specs: &[(String, MysqlClusterSpec)], options: &Options
     Ok(Object::Fleet(Box::new(fleet)))
 }
 
-/// Returns the first field in which two templates differ.
+/// Returns the first field in which the fleet templates of two clusters differ.
 fn differs<'a>(one: &'a Map<String, Value>, other: &'a Map<String, Value>) -> Option<&'a str> {
     one.keys().chain(other.keys()).find(|field| one.get(*field) != other.get(*field)).map(String::as_str)
 }

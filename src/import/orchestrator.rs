@@ -149,7 +149,7 @@ fn password_is_variable(file: &File) -> bool {
     file.text("MySQLTopologyPassword").is_some_and(|text| pattern::found(r"\$\{.*\}", text))
 }
 
-/// Adds the next step that every report has, regardless of the file's content.
+/// Adds the follow-up instruction that every import report has, regardless of the file's content.
 fn next(options: &Options, report: &mut ReportBuilder) {
     report.next.push(if options.automatic {
         "disable orchestrator's recovery for each cluster before you apply its manifest; otherwise orchestrator \

@@ -54,7 +54,7 @@ pub(super) struct ReportBuilder {
     notes: BTreeMap<&'static str, Vec<String>>,
     /// Set of all notes, for detecting duplicates.
     noted: BTreeSet<(&'static str, String)>,
-    /// See [`Report::next`].
+    /// Steps that the user must take before and after applying the manifests. See [`Report::next`].
     pub(super) next: Vec<String>,
     /// Settings that restrict failovers and were not carried over. Any of them keeps automatic failover off.
     lost: BTreeSet<&'static str>,
@@ -92,7 +92,7 @@ impl ReportBuilder {
         requested && self.lost.is_empty()
     }
 
-    /// Adds the step for the replication account in the Secret `secret`.
+    /// Adds an instruction to the report: the Secret `secret` must contain the replication account.
     pub(super) fn ask_for_replication_account(&mut self, secret: &str) {
         self.next.push(format!(
             "make sure that Secret {secret} has replication-username and replication-password, which the old primary \

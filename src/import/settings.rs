@@ -133,7 +133,7 @@ pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     best.filter(|(likeness, _)| *likeness >= 0.75).map(|(_, known)| known)
 }
 
-/// Renders the groups as a Markdown table.
+/// Renders the groups of settings as a Markdown table.
 #[must_use]
 pub fn table(groups: &[Group]) -> String {
     let mut table = "| setting | becomes |\n| --- | --- |\n".to_owned();

@@ -29,7 +29,7 @@ pub struct AckArgs {
     pub output: Output,
 }
 
-/// Sets the `acknowledged-by` and `acknowledged-comment` annotations on the selected records.
+/// Sets the `acknowledged-by` and `acknowledged-comment` annotations on the selected MysqlFailover records.
 ///
 /// # Errors
 /// [`PluginError`] if the target is missing or ambiguous, or an API request or the output fails.
@@ -71,14 +71,14 @@ pub async fn run(session: &mut Session, args: &AckArgs) -> Result<CommandOutcome
     Ok(ended)
 }
 
-/// Returns the records that have started and are not acknowledged, oldest first.
+/// Returns the MysqlFailover records that have started and are not acknowledged, oldest first.
 fn unacknowledged(mut records: Vec<MysqlFailover>) -> Vec<MysqlFailover> {
     records.retain(is_unacknowledged);
     records.sort_by_key(MysqlFailover::began);
     records
 }
 
-/// Checks whether the operator has set `status.acknowledged` on all of the named records.
+/// Checks whether the operator has set `status.acknowledged` on all of the named MysqlFailover records.
 async fn poll(access: &Access, names: &[String]) -> Result<Progress, PluginError> {
     for name in names {
         let record: MysqlFailover = access.get(name).await?;

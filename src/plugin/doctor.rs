@@ -96,7 +96,7 @@ fn as_json(cluster: &MysqlCluster) -> Value {
     json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
 }
 
-/// Groups the cluster's analyses into runs of consecutive entries with the same code.
+/// Groups the cluster's analyses into slices of consecutive analyses with the same code.
 fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     let analyses = cluster.status.as_ref().map(|status| status.analyses.as_slice()).unwrap_or_default();
     analyses.chunk_by(|one, next| one.code == next.code)

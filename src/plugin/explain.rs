@@ -14,10 +14,10 @@ use crate::{
     render::{cluster, command, pods::PodNames, record, times},
 };
 
-/// Maximum age of a record that `explain` shows, measured from its start.
+/// Maximum age of a MysqlFailover record that `explain` shows, measured from its start.
 const RECENT: SignedDuration = SignedDuration::from_hours(24);
 
-/// Prints the explanation for the cluster `name`.
+/// Prints whether Baton would fail over the cluster `name` now, what blocks a failover, and how the last one went.
 ///
 /// # Errors
 /// [`PluginError`] if the cluster or its records cannot be read or the output cannot be written.
@@ -83,7 +83,7 @@ fn newest(records: &[MysqlFailover], now: Timestamp) -> Option<&MysqlFailover> {
     newest.filter(|record| record.began().is_some_and(|began| now.duration_since(began) < RECENT))
 }
 
-/// Formats a record's outcome, evidence, candidates and lost replicas.
+/// Formats a MysqlFailover record's outcome, evidence, candidates and lost replicas.
 fn record_details(record: &MysqlFailover, now: Timestamp) -> String {
     let mut text = format!("Last failover or switchover: {}\n", record::brief(record, now));
     let Some(status) = &record.status else { return text };

@@ -1,4 +1,5 @@
-//! Polls a request and prints its progress until it finishes, the user presses Ctrl-C or the timeout expires.
+//! Polls a user's request, such as a switchover or failover, and prints its progress until it finishes, the user
+//! presses Ctrl-C or the timeout expires.
 //!
 //! Polling only reads, so ending it does not affect the request.
 
@@ -11,35 +12,35 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{CommandOutcome, Output, PluginError, Session, Wait, output, session::Kind};
 use crate::render::pods::PodNames;
 
-/// Polling interval.
+/// Interval between polls of the resource whose progress is printed.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Seconds without a status after which the user is warned that no operator may be running. An operator picks up a
-/// request immediately, but may retry failed checks for a few seconds.
+/// switchover or failover request immediately, but may retry failed checks for a few seconds.
 const PICKUP_TIMEOUT_S: i64 = 10;
 
-/// Progress of a request at one poll.
+/// Progress of a requested action, such as a switchover or failover, at one poll.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Progress {
     /// All progress lines so far.
     pub lines: Vec<String>,
-    /// The outcome, or `None` while the request is in progress.
+    /// The outcome of the requested action, or `None` while it is in progress.
     pub ended: Option<CommandOutcome>,
 }
 
 impl Progress {
-    /// Replaces the addresses of pods with their names.
+    /// Replaces pod addresses in the progress lines with pod names.
     pub(super) fn named(self, pods: &PodNames) -> Self {
         Self { lines: self.lines.iter().map(|line| pods.in_text(line)).collect(), ..self }
     }
 }
 
-/// Options for following a request.
+/// Options for printing the progress of a requested action, such as a switchover or failover.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FollowOptions<'a> {
     pub wait: Wait,
     /// Whether to print progress to standard error, because standard output is machine-readable.
     pub to_stderr: bool,
-    /// Message printed after a timeout or Ctrl-C. It says that the request continues, and how to check on it.
+    /// Message printed after a timeout or Ctrl-C. It says that the requested action continues, and how to check on it.
     pub detach_hint: &'a str,
 }
 
@@ -66,7 +67,8 @@ pub(super) fn tolerate_transient<T>(
     }
 }
 
-/// Polls `poll` until the request finishes, the timeout expires or the user interrupts. Prints each distinct line once.
+/// Polls `poll` until the requested action finishes, the timeout expires or the user interrupts. Prints each distinct
+/// line once.
 pub(super) async fn follow<F>(
     session: &mut Session,
     options: FollowOptions<'_>,
@@ -110,8 +112,8 @@ where
     }
 }
 
-/// Prints that `created` was created, and follows it if `wait` is set. For machine-readable output, then prints the
-/// latest version of the object.
+/// Prints that the object `created` was created, and prints its progress if `wait` is set. For machine-readable output,
+/// then prints the latest version of the object.
 pub(super) async fn follow_created<K, F>(
     session: &mut Session,
     created: &K,
@@ -142,7 +144,8 @@ pub(super) fn print_progress(session: &mut Session, to_stderr: bool, text: &str)
     if to_stderr { session.notes(text) } else { session.print(text) }
 }
 
-/// Returns a warning if a request created at `created` has waited too long for an operator to pick it up.
+/// Returns a warning if a switchover or failover request created at `created` has waited too long for an operator to
+/// pick it up.
 pub(super) fn pickup_warning(created: Option<Timestamp>, now: Timestamp) -> Option<String> {
     let waited_s = created.map(|created| now.as_second() - created.as_second())?;
     let text = "no operator has picked up the request yet; check that Baton is running and watches this namespace";

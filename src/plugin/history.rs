@@ -78,7 +78,8 @@ fn list(
     table(&heads, &entries.into_iter().map(row).collect::<Vec<_>>())
 }
 
-/// Formats one record: a summary, its evidence, milestones and steps in chronological order, and its hooks.
+/// Formats one MysqlFailover record: a summary, its evidence, milestones and steps in chronological order, and its
+/// hooks.
 fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
     let status = found.status.clone().unwrap_or_default();
     let mut text = format!("{}\n", record::brief(found, now));

@@ -64,8 +64,8 @@ pub(super) async fn query<T: DeserializeOwned>(
     })
 }
 
-/// Checks whether a response is authoritative. Only a standby sets `"leads": false`. A response without that field is
-/// the same from every pod.
+/// Checks whether an operator pod's response is authoritative. Only a standby sets `"leads": false`. A response without
+/// that field is the same from every pod.
 fn leads(text: &str) -> bool {
     let response = serde_json::from_str::<Value>(text).ok();
     response.is_none_or(|response| response.get("leads") != Some(&Value::Bool(false)))

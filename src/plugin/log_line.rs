@@ -1,4 +1,4 @@
-//! Parses pod logs, filters their lines by cluster or record, and formats them for a terminal.
+//! Parses pod logs, filters their lines by cluster or MysqlFailover record, and formats them for a terminal.
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};

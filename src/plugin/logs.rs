@@ -145,7 +145,7 @@ pub(super) async fn operators(access: &Access, operator: &Operator) -> Result<Ve
         .items)
 }
 
-/// Lists the pods of the Jobs that Baton created for the cluster, or for one record.
+/// Lists the pods of the Jobs that Baton created for the cluster, or for one MysqlFailover record.
 async fn jobs(access: &Access, cluster: &str, record: Option<&str>) -> Result<Vec<Pod>, CallError> {
     let mut selector = format!("{LABEL_CLUSTER}={}", label(cluster));
     if let Some(record) = record {

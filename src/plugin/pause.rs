@@ -50,7 +50,7 @@ pub async fn run(session: &mut Session, args: &PauseArgs) -> Result<CommandOutco
 async fn resumed(session: &Session, name: &str) -> Result<String, PluginError> {
     let mut cluster = session.access.reader(Output::Text).cluster(name).await?;
     cluster.spec.paused = false;
-    // A user who may not read the records still gets the other reasons.
+    // A user who may not read MysqlFailover records still sees the other reasons that block automatic failover.
     let records = session.access.records(name).await.unwrap_or_default();
     let left = restriction_lines(&cluster, &records, session.now());
     let pods = session.access.pod_names(&cluster).await;

@@ -35,7 +35,7 @@ impl Access {
         Reader { access: self, exact: matches!(output, Output::Json | Output::Yaml) }
     }
 
-    /// Returns a reader that does not escape, for resources that are written back or saved to a file.
+    /// Returns a reader that does not escape strings, for resources that are written back or saved to a file.
     pub(super) fn exact(&self) -> Reader<'_> {
         Reader { access: self, exact: true }
     }
@@ -126,7 +126,7 @@ impl Reader<'_> {
         Ok(all)
     }
 
-    /// Escapes the strings in `read`, unless this reader is exact.
+    /// Escapes the strings in the resource `read` for the terminal, unless this reader returns them as stored.
     pub(super) fn prepare<T: Serialize + DeserializeOwned>(self, read: T) -> Result<T, PluginError> {
         if self.exact {
             return Ok(read);

@@ -17,7 +17,7 @@ pub(super) enum Named {
     Record(Box<MysqlFailover>),
 }
 
-/// Finds the cluster or record named `text`. If both exist, the prefix `myc/` or `myf/` is required.
+/// Finds the cluster or MysqlFailover record named `text`. If both exist, the prefix `myc/` or `myf/` is required.
 pub(super) async fn find(access: &Access, text: &str) -> Result<Named, PluginError> {
     if let Some(name) = text.strip_prefix("myc/") {
         return access.get::<MysqlCluster>(name).await.map(|_| Named::Cluster(name.to_owned()));

@@ -132,7 +132,7 @@ impl Session {
         (self.terminal.now)()
     }
 
-    /// Prints the result, which may have several lines.
+    /// Prints the command's result, which may have several lines, on standard output.
     pub(super) fn print(&mut self, text: &str) -> io::Result<()> {
         print(&mut self.terminal.out, text)
     }
@@ -157,7 +157,8 @@ impl Session {
     }
 }
 
-/// All output goes through here. Line feeds in values were escaped when the values were read.
+/// Writes `text` with control characters other than line feeds escaped. All output of the plugin goes through this
+/// function. Line feeds inside values were already escaped when the values were read.
 fn print(to: &mut dyn Write, text: &str) -> io::Result<()> {
     writeln!(to, "{}", printable::lines(text.trim_end()))
 }

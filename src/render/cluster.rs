@@ -92,16 +92,18 @@ pub struct Verdict {
     pub stale: bool,
 }
 
-/// Reasons of a false `FailoverReady` condition with which a failover starts, and then waits before it promotes.
+/// Values of `reason` in a false `FailoverReady` condition for which a failover still starts, but waits before it
+/// promotes a replica.
 const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), "Locked"];
-/// Further reasons with which a failover starts. It may then fail or leave a replica behind.
+/// Other values of `reason` in a false `FailoverReady` condition for which a failover still starts. It may then fail or
+/// leave a replica behind.
 const RISKS: [&str; 3] = ["MissingRights", "ReplicaCannotFollow", "Checking"];
 /// Reason of the `Reconciling` condition while a recovery is running.
 const RECOVERING: &str = "Recovering";
 const STALL_IGNORED: &str =
     "spec.failover.stalledPrimary is DetectOnly: Baton does not replace a primary whose commits hang";
 
-/// The cases of a [`Verdict`].
+/// The possible predictions of what Baton would do if the primary died now, from which a [`Verdict`] is worded.
 #[derive(Debug, Clone, Copy)]
 enum Case<'a> {
     /// A recovery is running, so no other can start. Holds the `Reconciling` condition.
@@ -158,8 +160,8 @@ pub(crate) fn is_blocked(cluster: &MysqlCluster) -> bool {
     matches!(case, Some(Case::StallIgnored | Case::Cooldown | Case::Blocked))
 }
 
-/// Derives the prediction from the `FailoverReady` condition. Returns `None` if the operator has not set that condition
-/// yet.
+/// Derives the failover prediction from the `FailoverReady` condition. Returns `None` if the operator has not set that
+/// condition yet.
 #[must_use]
 pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
     let ready = condition(cluster, "FailoverReady")?;
@@ -211,7 +213,7 @@ pub fn restriction_lines(cluster: &MysqlCluster, records: &[MysqlFailover], now:
     restrictions(cluster, records, now).into_iter().map(|restriction| restriction.text).collect()
 }
 
-/// Lists the same restrictions as [`restriction_lines`], each cooldown with its record.
+/// Lists the same restrictions as [`restriction_lines`], each cooldown with the name of its MysqlFailover record.
 pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<Restriction> {
     let (namespace, name, spec) = (cluster.namespace().unwrap_or_default(), cluster.name_any(), &cluster.spec);
     let mut lines: Vec<_> = global_pause(cluster).into_iter().collect();

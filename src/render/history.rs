@@ -23,7 +23,7 @@ pub struct Entry {
     pub name: String,
     /// Whether `name` refers to a `MysqlFailover`.
     pub recorded: bool,
-    /// Start time.
+    /// Start time of the failover or switchover.
     pub began: Option<Timestamp>,
     /// Analysis code, `Forced` or `Switchover`.
     pub cause: String,
@@ -63,8 +63,8 @@ pub fn unrecorded<'a>(
     })
 }
 
-/// Returns all failovers and switchovers, newest first. A switchover without a record is summarized from its
-/// `MysqlSwitchover`.
+/// Returns all failovers and switchovers, newest first. A switchover without a MysqlFailover record is summarized from
+/// its `MysqlSwitchover`.
 #[must_use]
 pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover]) -> Vec<Entry> {
     named_entries(records, switchovers, &PodNames::default())
@@ -125,7 +125,7 @@ fn of_switchover(switchover: &MysqlSwitchover) -> Entry {
 pub struct TimelineEntry {
     /// Time in milliseconds since the first sign of the failure.
     pub at_ms: i64,
-    /// Duration of a step in milliseconds. 0 for an observation or a milestone.
+    /// Duration of a recovery step in milliseconds. 0 for an observation or a milestone.
     pub took_ms: i64,
     /// Type of the entry.
     pub kind: Kind,
@@ -138,15 +138,15 @@ pub struct TimelineEntry {
 pub enum Kind {
     /// An observation on a server.
     Seen,
-    /// A step that succeeded.
+    /// A recovery step that succeeded.
     Done,
-    /// A step that failed.
+    /// A recovery step that failed.
     Failed,
     /// A milestone, such as the new primary becoming writable.
     Reached,
 }
 
-/// Returns a record's observations, milestones and steps in chronological order.
+/// Returns a MysqlFailover record's observations, milestones and steps in chronological order.
 #[must_use]
 pub fn timeline_entries(found: &MysqlFailover) -> Vec<TimelineEntry> {
     let Some(status) = &found.status else { return Vec::new() };

@@ -30,7 +30,8 @@ struct PodName {
 pub(crate) struct PodNames(BTreeMap<String, PodName>);
 
 impl PodNames {
-    /// Builds the names from the pods that `spec.podSelector` selects. An address that several pods have gets no name.
+    /// Builds the map of pod names from the pods that `spec.podSelector` selects. An address that several pods have
+    /// gets no name.
     pub(crate) fn from_pods(pods: &[Pod], port: u16) -> Self {
         let mut by_address = BTreeMap::<String, Vec<&Pod>>::new();
         for pod in pods {
@@ -45,8 +46,8 @@ impl PodNames {
         Self(by_address.into_iter().filter_map(entry).collect())
     }
 
-    /// Builds the names from the operator's cached state. That state has the labels of pods but not their names, so
-    /// only the pods of a StatefulSet get one.
+    /// Builds the map of pod names from the operator's cached state. That state has the labels of pods but not their
+    /// names, so only the pods of a StatefulSet get one.
     pub(crate) fn from_cache(policy: &Policy, snapshot: &Snapshot) -> Self {
         let entries = policy.servers.iter().filter(|(_, facts)| facts.pod).filter_map(|(addr, facts)| {
             let name = facts.labels.get(LABEL_POD_NAME)?.clone();
@@ -56,14 +57,16 @@ impl PodNames {
         Self(entries.collect())
     }
 
-    /// Returns the names for a text written at `time`: those of the pods that already had their address then.
+    /// Returns the pod names to use in a text that was written at `time`. Only the pods that already had their address
+    /// then are included.
     pub(crate) fn at(&self, time: Option<Timestamp>) -> Self {
         let older = |pod: &PodName| pod.since.zip(time).is_some_and(|(since, time)| since < time);
         Self(self.0.iter().filter(|(_, pod)| older(pod)).map(|(addr, pod)| (addr.clone(), pod.clone())).collect())
     }
 
-    /// Returns the names for the addresses in a record. An address is named after the pod that already had it when the
-    /// recovery began, or after the only pod with the `server_uuid` that the record stores for it.
+    /// Returns the pod names for the addresses in a MysqlFailover record. An address is named after the pod that
+    /// already had it when the recovery began, or after the only pod with the `server_uuid` that the record stores for
+    /// it.
     pub(crate) fn for_record(&self, record: &MysqlFailover) -> Self {
         let mut names = self.at(record.began());
         let Some(status) = &record.status else { return names };

@@ -1,4 +1,4 @@
-//! Describes a failover, switchover or relocation of replicas from its record.
+//! Describes a failover, switchover or relocation of replicas from its MysqlFailover record.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -22,7 +22,7 @@ use crate::{
 
 /// Maximum length of a `MysqlFailover`'s `spec.cause.reason`, in characters.
 const REASON_LEN_MAX: usize = 256;
-/// Maximum length of the requester's name within that reason, in characters.
+/// Maximum length of the requester's name within a `MysqlFailover`'s `spec.cause.reason`, in characters.
 const REQUESTER_LEN_MAX: usize = 128;
 
 const NOT_STARTED: &str = "waiting for the operator to start";
@@ -43,7 +43,7 @@ pub fn reason(why: &str, user: &str) -> String {
     format!("{why:.room$}{user}")
 }
 
-/// Returns the record's phase, or `None` if no operator has picked it up yet.
+/// Returns the MysqlFailover record's phase, or `None` if no operator has picked it up yet.
 #[must_use]
 pub fn phase(record: &MysqlFailover) -> Option<FailoverPhase> {
     record.status.as_ref()?.phase
@@ -53,7 +53,7 @@ fn kind(record: &MysqlFailover) -> RecoveryKind {
     RecoveryKind::of(&record.spec.cause.analysis)
 }
 
-/// Checks whether the record belongs to a switchover.
+/// Checks whether the MysqlFailover record belongs to a switchover.
 #[must_use]
 pub fn is_switchover(record: &MysqlFailover) -> bool {
     kind(record) == RecoveryKind::Switchover
@@ -82,7 +82,8 @@ pub fn lost(record: &MysqlFailover) -> String {
     }
 }
 
-/// Returns the user who acknowledged the record and their comment, or an empty string if there is no such annotation.
+/// Returns the user who acknowledged the recovery and their comment, or an empty string if its MysqlFailover record has
+/// no `acknowledged-by` annotation.
 #[must_use]
 pub fn acknowledged_by(record: &MysqlFailover) -> String {
     let comment = record.annotations().get(ANNOTATION_ACKNOWLEDGED_COMMENT);
@@ -90,7 +91,7 @@ pub fn acknowledged_by(record: &MysqlFailover) -> String {
     record.acknowledger().map(|user| format!("{user}{comment}")).unwrap_or_default()
 }
 
-/// Describes the cause, for example `DeadPrimary on db-1:3306`.
+/// Describes the cause of a recovery, for example `DeadPrimary on db-1:3306`.
 #[must_use]
 pub fn cause(record: &MysqlFailover) -> String {
     let cause = &record.spec.cause;
@@ -103,7 +104,7 @@ pub fn cause(record: &MysqlFailover) -> String {
     format!("{what}{of}{reason}")
 }
 
-/// Describes the record's progress or result in one sentence.
+/// Describes a recovery's progress or result in one sentence.
 #[must_use]
 pub fn result(record: &MysqlFailover) -> String {
     let Some((status, phase)) = record.status.as_ref().zip(phase(record)) else {
@@ -147,7 +148,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
     format!("{new} became the writable primary{after}{}", lost.unwrap_or_default())
 }
 
-/// Returns a short description of a phase.
+/// Returns a short description of a recovery phase.
 #[must_use]
 pub fn phase_description(phase: FailoverPhase) -> &'static str {
     match phase {
@@ -163,14 +164,14 @@ pub fn phase_description(phase: FailoverPhase) -> &'static str {
     }
 }
 
-/// Summarizes a record in one line: name, age, cause and result.
+/// Summarizes a MysqlFailover record in one line: name, age, cause and result.
 #[must_use]
 pub fn brief(record: &MysqlFailover, now: Timestamp) -> String {
     let ago = record.began().map(|began| format!(", {} ago", times::age(began, now))).unwrap_or_default();
     format!("{}{ago}: {}; {}", record.name_any(), cause(record), result(record))
 }
 
-/// Describes a step, for example `StopReceiver on db-2:3306 done in 8 ms`.
+/// Describes a recovery step, for example `StopReceiver on db-2:3306 done in 8 ms`.
 #[must_use]
 pub fn step(step: &StepStatus) -> String {
     let took = times::took(step.took_ms);
@@ -183,7 +184,7 @@ pub fn step(step: &StepStatus) -> String {
     format!("{} on {} {ended}", step.step, step.server)
 }
 
-/// Describes the verdict on a candidate, for example `db-2:3306 was chosen: rule Prefer`.
+/// Describes the verdict on a promotion candidate, for example `db-2:3306 was chosen: rule Prefer`.
 #[must_use]
 pub fn candidate_result(candidate: &CandidateStatus) -> String {
     let verdict = match candidate.verdict {
@@ -194,7 +195,7 @@ pub fn candidate_result(candidate: &CandidateStatus) -> String {
     format!("{} {verdict}: {}", candidate.server, candidate.reason)
 }
 
-/// Describes the predicted verdict on a candidate, for example `would be chosen`.
+/// Describes the predicted verdict on a promotion candidate, for example `would be chosen`.
 #[must_use]
 pub fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
@@ -220,7 +221,7 @@ pub fn hook(hook: &HookStatus) -> String {
     format!("{} on {:?}: {:?}{job}{message}", hook.name, hook.on, hook.outcome)
 }
 
-/// Checks whether a step failed.
+/// Checks whether a recovery step failed.
 #[must_use]
 pub fn failed(step: &StepStatus) -> bool {
     step.outcome == StepOutcome::Failed

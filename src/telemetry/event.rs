@@ -41,8 +41,8 @@ pub enum EventType {
 /// Content of an `events.k8s.io` Event, without the object that it refers to.
 ///
 /// Events with the same `reason` and `action` are aggregated into a series that keeps the first `note`. The note should
-/// therefore contain only what follows from those two fields and the object. Variable figures belong in the record and
-/// the log.
+/// therefore contain only what follows from those two fields and the object. Variable figures belong in the
+/// MysqlFailover record and the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KubernetesEvent {
     /// `Normal` or `Warning`.
@@ -55,7 +55,7 @@ pub struct KubernetesEvent {
     pub note: String,
 }
 
-/// Maximum length of a note that the API server accepts, in bytes.
+/// Maximum length of a Kubernetes Event's note that the API server accepts, in bytes.
 const NOTE_LEN_MAX: usize = 1024;
 
 impl KubernetesEvent {

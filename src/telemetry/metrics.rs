@@ -45,7 +45,7 @@ pub enum RecoveryOutcome {
     Succeeded,
     /// The recovery was aborted.
     Failed,
-    /// The recovery was not started. Its record gives the reason.
+    /// The recovery was not started. Its MysqlFailover record gives the reason.
     Refused,
 }
 
@@ -263,7 +263,7 @@ impl Metrics {
         self.recoveries.with(cluster, &[outcome.label()]).inc();
     }
 
-    /// Counts a successful or failed route update of `cluster`.
+    /// Counts a successful or failed update of the client routing of `cluster`, such as a DNS name or a proxy.
     pub fn route(&self, cluster: &ClusterKey, succeeded: bool) {
         self.routes.with(cluster, &[succeeded_label(succeeded)]).inc();
     }
@@ -322,7 +322,7 @@ impl Metrics {
     }
 }
 
-/// Returns the name of a phase as it appears in records.
+/// Returns the name of a recovery phase as it appears in MysqlFailover records.
 #[must_use]
 pub fn phase_name(phase: Phase) -> &'static str {
     match phase {

@@ -1,9 +1,9 @@
 //! Encodes a finished recovery as an OpenTelemetry trace, in one OTLP/HTTP JSON request
 //! (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>).
 //!
-//! The whole trace, including its IDs, is derived from the record, so any process that sends it again sends the same
-//! trace. The `opentelemetry` crates are not used, because they instrument running code and a record is already
-//! complete.
+//! The whole trace, including its IDs, is derived from the MysqlFailover record, so any process that sends it again
+//! sends the same trace. The `opentelemetry` crates are not used, because they instrument running code and a record is
+//! already complete.
 
 use std::fmt::Write;
 
@@ -27,9 +27,9 @@ const ERROR: u8 = 2;
 pub struct FinishedRecovery {
     /// Cluster of the recovery.
     pub cluster: ClusterKey,
-    /// UID of the record.
+    /// UID of the MysqlFailover record.
     pub uid: String,
-    /// Time at which the record was started.
+    /// Time at which the failure was confirmed and the recovery began.
     pub began: Timestamp,
     /// Final state of the recovery.
     pub recovery: Recovery,
@@ -120,7 +120,7 @@ impl FinishedRecovery {
         let at =
             |ms: u64| (self.began.as_nanosecond() + (i128::from(ms) - i128::from(detected_ms)) * 1_000_000).to_string();
         json!({
-            // A trace ID is 16 bytes in hexadecimal, which is the record's UID without its hyphens.
+            // A trace ID is 16 bytes in hexadecimal, which is the MysqlFailover record's UID without its hyphens.
             "traceId": self.uid.replace('-', ""),
             "spanId": self.span_id(index),
             "parentSpanId": span.parent.map(|parent| self.span_id(parent)).unwrap_or_default(),

@@ -2,8 +2,8 @@
 
 use std::{fmt, future::Future, net::IpAddr};
 
-/// Maximum displayed length of a user name, in characters. The resource fields hold 256 characters and must also fit
-/// the address.
+/// Maximum displayed length of a user name, in characters. The resource fields that record a requester hold 256
+/// characters and must also fit the address.
 const NAME_LEN_MAX: usize = 128;
 
 /// Identity and permission of the client that sent a request.

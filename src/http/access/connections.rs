@@ -16,9 +16,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Time that a new connection has for its login before it can be closed to make room.
+/// Time that a new connection has for its login before it can be closed to make room for another connection.
 const GRACE: Duration = Duration::from_millis(250);
-/// Time between two attempts to make room.
+/// Time between two attempts to make room for a new connection while the listener is full.
 const RETRY: Duration = Duration::from_millis(25);
 
 /// A connection that has not logged in.
@@ -53,7 +53,7 @@ impl Waiting {
     }
 }
 
-/// The connections of one listener.
+/// The open connections of one listener, counted against its connection limit.
 #[derive(Debug)]
 pub(super) struct Connections {
     free: Arc<Semaphore>,
@@ -66,7 +66,7 @@ impl Connections {
         Self { free: Arc::new(Semaphore::new(limit)), waiting: Waiting::default(), next_id: 0 }
     }
 
-    /// Waits until there is room for a connection from this address.
+    /// Waits until the connection limit has room for a new connection from the client address `from`.
     pub(super) async fn admit(&mut self, from: IpAddr) -> Slot {
         let permit = loop {
             if self.free.available_permits() == 0 {
@@ -87,7 +87,7 @@ impl Connections {
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) login: Login,
-    /// Cancelled when the connection must be closed.
+    /// Canceled when this connection must be closed to make room for a new one.
     pub(super) evicted: CancellationToken,
     _permit: OwnedSemaphorePermit,
 }
@@ -98,7 +98,7 @@ impl Drop for Slot {
     }
 }
 
-/// A handle by which a request reports that its connection has logged in.
+/// A handle by which an HTTP request reports that its connection has logged in.
 #[derive(Debug, Clone)]
 pub(super) struct Login {
     id: u64,

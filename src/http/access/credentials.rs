@@ -7,7 +7,7 @@ use secrecy::SecretString;
 /// Credentials from the `Authorization` header.
 #[derive(Debug)]
 pub(super) enum Credentials {
-    /// The header is missing or malformed, or uses an unsupported scheme.
+    /// The `Authorization` header is missing or malformed, or uses an unsupported scheme.
     Nothing,
     /// User name and password of the `Basic` scheme.
     Password(String, SecretString),

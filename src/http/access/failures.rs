@@ -12,7 +12,7 @@ use tokio::{sync::Semaphore, time::Instant};
 
 /// Number of failed logins within [`PERIOD`] after which a user and address are blocked until the period ends.
 pub(super) const FAILURES: u32 = 10;
-/// Length of the rate-limit window, which starts at the first counted attempt.
+/// Length of the rate-limit window for failed logins, which starts at the first counted attempt.
 pub(super) const PERIOD: Duration = Duration::from_secs(60);
 /// Penalty for a failed login: the attempt keeps its verification permit for this much longer.
 pub(super) const PAUSE: Duration = Duration::from_millis(250);
@@ -74,8 +74,8 @@ impl Failures {
         (tally.count >= FAILURES && !left.is_zero()).then_some(left)
     }
 
-    /// Counts an attempt as failed before its result is known, so that a client cannot avoid the count by disconnecting
-    /// early.
+    /// Counts a login attempt as failed before its result is known, so that a client cannot avoid the count by
+    /// disconnecting early.
     pub(super) fn count(&self, key: &LoginKey) {
         let (mut tallies, now) = (self.tallies(), Instant::now());
         if tallies.len() >= KEYS_MAX && !tallies.contains_key(key) {

@@ -16,7 +16,7 @@ use crate::http::orchestrator;
 /// `WWW-Authenticate` challenge that makes a browser prompt for a user name and password.
 const PASSWORD: HeaderValue = HeaderValue::from_static(r#"Basic realm="Baton", charset="UTF-8""#);
 
-/// Reason for refusing a request.
+/// Reason why the access check refuses an HTTP request.
 #[derive(Debug)]
 pub(super) enum Refusal {
     /// The credentials are missing or wrong (401). Other credentials might succeed.

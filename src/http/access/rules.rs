@@ -1,5 +1,5 @@
-//! Classification of requests as read-only or writing. Any call that is not listed here needs write permission, so a
-//! new call is restricted by default. The HTTP method is no guide, because orchestrator's API makes changes with GET.
+//! Classification of HTTP requests as read-only or writing. Any call that is not listed here needs write permission, so
+//! a new call is restricted by default. The HTTP method is no guide, because orchestrator's API makes changes with GET.
 
 use axum::http::Method;
 

@@ -112,7 +112,7 @@ impl Server {
     /// Serves `router` to the clients that `access` admits, both at the root and under `prefix`. Returns when `stop`
     /// has been canceled and the requests in progress have completed.
     pub async fn run(self, access: Access, prefix: &str, router: Router, stop: CancellationToken) {
-        // Only requests that `access` has admitted reach this layer.
+        // Only requests that `access` has admitted reach this layer, which marks their connection as logged in.
         let logged_in = |request: extract::Request| {
             request.extensions().get::<Login>().into_iter().for_each(Login::succeeded);
             request

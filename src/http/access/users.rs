@@ -40,13 +40,13 @@ fn proof(hash: &str, password: &SecretString) -> Proof {
     Sha256::new().chain_update(hash).chain_update([0]).chain_update(password.expose_secret()).finalize().into()
 }
 
-/// Parses the file into pairs of user name and hash. Lines that start with `#` are comments.
+/// Parses the htpasswd file into pairs of user name and hash. Lines that start with `#` are comments.
 fn entries(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let lines = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
     lines.filter_map(|line| line.split_once(':'))
 }
 
-/// Returns the reason why a hash is unusable, or `None` if it is usable.
+/// Returns the reason why a password hash is unusable, or `None` if it is usable.
 fn problem(hash: &str) -> Option<&'static str> {
     match hash.parse::<HashParts>() {
         Ok(parts) if parts.get_cost() <= COST_MAX => None,

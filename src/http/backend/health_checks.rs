@@ -1,5 +1,5 @@
 //! HTTP health checks for proxies: whether a server is the primary, and whether it may serve reads. Every operator
-//! replica, leader or standby, responds from its latest view of the cluster.
+//! replica, leader or standby, responds from the latest cluster state that it has.
 
 use axum::{
     extract::{Path, State},

@@ -61,8 +61,8 @@ impl ApiBackend {
         OperatorResponse { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
     }
 
-    /// Returns notes about the whole operator that qualify a prediction: this replica is a standby, there is no leader,
-    /// or recoveries are disabled.
+    /// Returns notes about the whole operator that qualify a failure prediction: this operator replica is a standby,
+    /// there is no leader, or recoveries are disabled.
     fn operator_notes(&self) -> Vec<String> {
         let (node, mut notes) = (self.node(), Vec::new());
         match &node.leader {
@@ -110,7 +110,8 @@ async fn kill(
     Ok(Json(backend.envelope(found)))
 }
 
-/// Returns descriptions of the Service and the other routes that direct writes to the primary.
+/// Returns descriptions of the Service and the other routing targets (DNS names, proxies, Consul keys) that direct
+/// writes to the primary.
 fn write_routes(handle: &ClusterHandle) -> Vec<String> {
     let resources = handle.resources.borrow();
     let Some(desired) = &resources.desired else { return Vec::new() };
@@ -159,7 +160,7 @@ mod tests {
         testing::snapshot::{Cluster, policy},
     };
 
-    /// Returns the routes for a cluster `default/shop` with the UID `u`. The cluster is managed until the returned
+    /// Returns the HTTP routes for a cluster `default/shop` with the UID `u`. The cluster is managed until the returned
     /// sender is dropped.
     async fn shop() -> (Router, watch::Sender<Option<ClusterView>>) {
         let mut backend = api_backend(&with_shop()).await;

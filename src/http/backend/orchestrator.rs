@@ -1,6 +1,7 @@
 //! Data source of the orchestrator-compatible API. Requests the current state from each cluster's task, and omits a
-//! task that does not respond quickly. A list of all clusters uses the recently published states instead, and fails if
-//! a cluster would be missing. Every operator replica can serve the API, because standbys probe the servers too.
+//! cluster whose task does not respond quickly. A list of all clusters uses the recently published states instead, and
+//! fails if a cluster would be missing. Every operator replica can serve the API, because standbys probe the servers
+//! too.
 
 mod catch_up;
 mod resolve;
@@ -48,7 +49,7 @@ use crate::{
     mysql::binlog,
 };
 
-/// Longest wait for the cached cluster state to show a promotion that its record already shows.
+/// Longest wait for the cached cluster state to show a promotion that its MysqlFailover record already shows.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// State from which the HTTP API and the web page are served.
 #[derive(Clone)]
@@ -102,7 +103,8 @@ impl ApiBackend {
         clusters
     }
 
-    /// Returns a cluster that is managed, or is about to be, but is missing from `responded`.
+    /// Returns a cluster that is managed, or is about to be, but is not among the clusters that `responded` to a state
+    /// query.
     fn missing(&self, responded: &[Cluster]) -> Option<ClusterKey> {
         let known = self.known.borrow();
         let mut missing = known.keys().filter(|key| responded.binary_search_by(|one| one.key.cmp(key)).is_err());
@@ -236,7 +238,7 @@ impl Clusters for ApiBackend {
                 |resources: &ClusterResources| resources.desired.as_ref().is_some_and(|now| *now.registered == written);
             // The change is persisted. If the watch is slow, it takes effect later, so a timeout here is not an error.
             drop(timeout(RESPONSE_TIMEOUT, resources.wait_for(in_effect)).await);
-            // Wait until the cached state shows the change, because a script that began a downtime may list the
+            // Wait until the cached cluster state shows the change, because a script that began a downtime may list the
             // downtimes next.
             let maintenance = resources.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
             let is_visible = |last: &Option<Arc<ClusterState>>| {

@@ -20,7 +20,7 @@ const FILE_LEN_MAX: u64 = 1 << 17;
 /// Parser for a configuration file. Returns the spec fields that the file sets, and a report on each setting.
 pub type Reader = fn(&str) -> Result<(Value, String), String>;
 
-/// Configuration files that API clients may apply.
+/// The orchestrator configuration files that API clients may apply.
 #[derive(Debug, Clone)]
 pub struct Files {
     /// Directory that holds the files.
@@ -118,7 +118,7 @@ mod tests {
         ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() }
     }
 
-    /// Returns an operator that manages the cluster `prod/shop` until the returned sender is dropped.
+    /// Returns an API backend that manages the cluster `prod/shop` until the returned sender is dropped.
     async fn operator(
         server: &ApiServer,
         files: Option<Files>,

@@ -1,4 +1,5 @@
-//! Data source of the web page: each cluster's MysqlCluster, its records, and the current state in its engine task.
+//! Data source of the web page: each cluster's MysqlCluster, its MysqlFailover records, and the current state in its
+//! engine task.
 
 use std::sync::{
     Arc,
@@ -25,7 +26,8 @@ use crate::{
     k8s::{changes, registrations, requests},
 };
 
-/// Returns the audit entry for a change. An acknowledged recovery gets none, because its record already names the user.
+/// Returns the audit entry for a change. An acknowledged recovery gets none, because its MysqlFailover record already
+/// names the user.
 fn audit_entry(change: &Change, now: Timestamp) -> Option<AuditEntry> {
     let (action, server, comment) = match change {
         Change::Pause { paused, reason, .. } => (if *paused { "pause" } else { "resume" }, None, reason.clone()),
@@ -152,7 +154,7 @@ pub(crate) mod tests {
             "metadata": { "name": name, "namespace": "prod" } })
     }
 
-    /// Returns the state of an operator that has listed its clusters but probes none of them.
+    /// Returns the API backend of an operator that has listed its clusters but probes none of them.
     pub(crate) async fn api_backend(server: &ApiServer) -> ApiBackend {
         let clock = SystemClock::start();
         let (namespace, name, identity) = ("prod".to_owned(), "baton".to_owned(), "baton-0".to_owned());

@@ -109,8 +109,8 @@ struct Replicas {
 }
 
 impl Entry {
-    /// Builds the entry for a past failure from the data in its record. `replicas` lists the replicas of the failed
-    /// primary, and is `None` if the failed server was not the primary.
+    /// Builds the analysis entry for a past failure from its MysqlFailover record. `replicas` lists the replicas of the
+    /// failed primary, and is `None` if the failed server was not the primary.
     pub(super) fn past(
         server: Key,
         cluster_details: ClusterInfo,

@@ -82,7 +82,7 @@ async fn audit(State(backend): State<Backend>, server: Option<Server>, page: usi
         None => backend.complete().await?,
     };
     let only = server.as_ref().map(Key::from);
-    // Add the entries newest first, because the stable sort below keeps entries of the same second in this order.
+    // Add the audit entries newest first, because the stable sort below keeps entries of the same second in this order.
     let mut all: Vec<_> = backend.switched().iter().rev().map(|change| of_change("all clusters", change)).collect();
     let mut unserved = backend.unserved();
     unserved.retain(|(key, ..)| clusters.iter().all(|cluster| cluster.key != *key));
@@ -121,21 +121,22 @@ pub(crate) fn of_cluster(
     changes.chain(switched).chain(recovered).chain(acknowledgments).chain(operated).collect()
 }
 
-/// Marks an entry's author as unverified. This applies to entries from objects in the cluster's namespace, where any
-/// editor can write any author. The mark comes last, so that no user-supplied text can follow it.
+/// Marks an audit entry's author as unverified. This applies to entries from objects in the cluster's namespace, where
+/// any editor can write any author. The mark comes last, so that no user-supplied text can follow it.
 pub(crate) fn unverified((at, audit): Entry) -> Entry {
     (at, Audit { message: format!("{} (author unverified)", audit.message), ..audit })
 }
 
-/// Formats the requester, unless `reason` already has the same text, as it does for requests made through this API.
+/// Formats the requester for an audit entry, unless `reason` already has the same text, as it does for requests made
+/// through this API.
 fn requester_note(by: Option<&String>, reason: Option<&String>) -> Option<String> {
     let by = by?;
     let repeats = reason.is_some_and(|reason| [attribution(by), legacy_attribution(by)].contains(reason));
     (!repeats).then(|| attribution(by))
 }
 
-/// Returns the [`attribution`] that earlier releases stored in reasons. Audit IDs are hashed from it, so it must not
-/// change.
+/// Returns the wording of [`attribution`] that earlier releases stored in the `reason` field of resources. Audit IDs
+/// are hashed from it, so it must not change.
 fn legacy_attribution(requester: &str) -> String {
     format!("asked for by {requester}")
 }
@@ -162,7 +163,7 @@ fn of_recovery(found: &MysqlFailover, switchovers: &[MysqlSwitchover]) -> Entry 
     (at, audit)
 }
 
-/// Builds the entry for a finished switchover that has no failover record, usually because it was refused.
+/// Builds the audit entry for a finished switchover that has no failover record, usually because it was refused.
 fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     let (spec, status) = (&found.spec, found.status.as_ref()?);
     status.phase.filter(|phase| phase.finished())?;
@@ -180,7 +181,7 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     Some((at, audit))
 }
 
-/// Builds the entry for an acknowledged recovery. The entry is filed under the server that failed.
+/// Builds the audit entry for an acknowledged recovery. The entry is filed under the server that failed.
 fn of_acknowledgement(found: &MysqlFailover) -> Option<Entry> {
     let (at, by) = (recovery::acknowledged_at(found), found.acknowledger()?);
     let parts = [Some(recovery::uid(found)), recovery::comment(found).filter(|comment| !comment.is_empty())];
@@ -212,8 +213,8 @@ fn of_operation(found: &MysqlOperation) -> Entry {
     (at, audit)
 }
 
-/// Builds the entry for a recorded change. `target` names the scope, such as a cluster, if the change does not apply to
-/// a single server.
+/// Builds the audit entry for a recorded change. `target` names the scope, such as a cluster, if the change does not
+/// apply to a single server.
 pub(crate) fn of_change(target: &str, found: &AuditEntry) -> Entry {
     let AuditEntry { at, what, server, by, said: detail } = found;
     let parts = [Some(target).filter(|_| server.is_none()), Some(detail.as_str()).filter(|detail| !detail.is_empty())];

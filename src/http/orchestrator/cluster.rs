@@ -77,7 +77,7 @@ impl From<Option<&ServerAddr>> for Key {
 pub enum NameMatch {
     /// The name is `namespace:name` or `namespace/name` of the MysqlCluster, which is unique.
     Key,
-    /// The name is the cluster's own name.
+    /// The name is the cluster's configured name, as opposed to an alias or a server address.
     Name,
     /// The name is the host and port of one of the cluster's servers. A host without a port implies 3306, as in
     /// orchestrator.

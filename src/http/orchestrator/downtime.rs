@@ -23,7 +23,7 @@ use crate::{
 
 const REASON: &str = "lost-in-recovery";
 const OWNER: &str = "baton";
-/// Remaining time of such a downtime. orchestrator keeps renewing it for a year.
+/// Remaining time of a `lost-in-recovery` downtime. orchestrator keeps renewing it for a year.
 const REMAINING: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// Checks whether the API reports the server as downtimed.

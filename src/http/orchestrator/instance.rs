@@ -31,7 +31,7 @@ const RECENT_MS: u64 = 10_000;
 /// Nanoseconds per second. orchestrator reports durations in nanoseconds.
 const NANOSECONDS: u64 = 1_000_000_000;
 
-/// Formats a timestamp, by default as MySQL does.
+/// Formats a timestamp for an API response, by default in MySQL's format (`2026-01-02 03:04:05`).
 pub(super) fn stamp(at: Timestamp) -> String {
     timestamps::format(at, Timestamps::Mysql)
 }
@@ -239,7 +239,8 @@ pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -
     }
 }
 
-/// Each promotion rule as its resource value, its policy value and its orchestrator name.
+/// Each promotion rule in three forms: its value in a `MysqlRegistration`, its value in the cluster's policy, and its
+/// name in orchestrator.
 pub(super) const RULES: [(Registered, PromotionRule, &str); 5] = [
     (Registered::Must, PromotionRule::Must, "must"),
     (Registered::Prefer, PromotionRule::Prefer, "prefer"),

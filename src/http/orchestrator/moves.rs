@@ -31,10 +31,10 @@ use crate::{
 type Server = (String, String);
 type Pair = Path<(String, String, String, String)>;
 
-/// Operations to run, each with its action, its target server and, if applicable, the new source.
+/// The `MysqlOperation`s to run, each with its action, its target server and, if applicable, the new source.
 type Steps = Vec<(Action, ServerAddr, Option<ServerAddr>)>;
 
-/// Function that plans the operations for a server, or returns why the move is impossible.
+/// Function that plans the `MysqlOperation`s that move a server, or returns why the move is impossible.
 type Plan = fn(&Cluster, &ServerAddr) -> Result<Steps, String>;
 
 /// Calls that act on one server and respond with that server, each with its planning function and summary.
@@ -115,7 +115,7 @@ fn above(cluster: &Cluster, addr: &ServerAddr) -> Result<Option<ServerAddr>, Str
     source(cluster, addr).map(Some)
 }
 
-/// Runs the operations in order and stops at the first failure.
+/// Runs the planned `MysqlOperation`s in order and stops at the first failure.
 async fn run_steps(backend: &Backend, cluster: &Cluster, steps: Steps) -> Result<(), String> {
     for (action, server, source) in steps {
         let spec = operation(cluster, action, &server, source.as_ref());

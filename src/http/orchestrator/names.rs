@@ -128,8 +128,8 @@ pub(super) async fn find_exact(backend: &Backend, name: &str) -> Result<Cluster,
     if let Some(found) = cluster::named(&backend.about(name).await?, name)? {
         return Ok(found.clone());
     }
-    // The complete list may be slightly stale, so it only determines the error message and is never used to select a
-    // cluster.
+    // The complete list of clusters may be slightly stale, so it only determines the error message and is never used to
+    // select a cluster.
     all_for(backend, name).await?;
     Err(format!("{} (a call that changes a cluster needs its full name)", unknown_cluster(name)))
 }

@@ -42,7 +42,7 @@ pub enum ActionRequest {
     Failover(Box<MysqlFailoverSpec>),
 }
 
-/// Returns the `requestedBy` text for the current request: the user, the address and this API.
+/// Returns the `requestedBy` text for the current HTTP request: the user, the address and this API.
 pub(super) fn requested_by() -> String {
     caller::current().map_or_else(|| THIS_API.to_owned(), |caller| format!("{caller} through {THIS_API}"))
 }
@@ -92,7 +92,7 @@ const OF_SERVER: &[(&str, Action)] = &[
 const BELOW: &[&str] =
     &["relocate", "move-below", "move-below-gtid", "move-gtid", "move-equivalent", "repoint", "match", "match-below"];
 
-/// Returns the summary of an action for the OpenAPI description.
+/// Returns the summary of a `MysqlOperation` action for the OpenAPI description.
 pub(super) fn about(action: Action) -> &'static str {
     match action {
         Action::StartReplica => "Starts replication on a replica",

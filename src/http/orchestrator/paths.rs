@@ -30,7 +30,8 @@ pub(super) fn renamed<B>(mut request: Request<B>, name: impl Fn(&str) -> String)
     request
 }
 
-/// Returns a path in the form that the routes use.
+/// Normalizes an API request path to match the route table: replaces an old endpoint name with the current one and
+/// removes a trailing slash.
 pub(in crate::http) fn canonical_path(path: &str) -> String {
     let Some(rest) = path.strip_prefix(PREFIX) else { return path.to_owned() };
     let (name, rest) = rest.split_once('/').unwrap_or((rest, ""));

@@ -17,10 +17,12 @@ use crate::core::{
     },
 };
 
-/// orchestrator's `ReasonableMaintenanceReplicationLagSeconds`.
+/// Maximum replication lag of the server to promote in a graceful takeover, in seconds. Matches orchestrator's
+/// `ReasonableMaintenanceReplicationLagSeconds`.
 const LAG_MAX_S: u64 = 20;
 
-/// Checks the preconditions of `graceful-master-takeover`. Returns the target, or `None` if Baton is to choose one.
+/// Checks the preconditions of `graceful-master-takeover`. Returns the server to promote, or `None` if Baton is to
+/// choose one.
 pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Result<Option<ServerAddr>, String> {
     let primary = only_primary(cluster)?;
     let replicas = direct_replicas(cluster, primary);
@@ -64,13 +66,13 @@ pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Resul
     Ok(target)
 }
 
-/// Checks `force-master-failover`.
+/// Checks the preconditions of `force-master-failover`.
 pub(super) fn force_failover(cluster: &Cluster) -> Result<(), String> {
     let primary = only_primary(cluster)?;
     check_placement(cluster, primary, &direct_replicas(cluster, primary))
 }
 
-/// Checks `force-master-takeover`, and returns the target.
+/// Checks the preconditions of `force-master-takeover`, and returns the server to promote.
 pub(super) fn force_takeover(cluster: &Cluster, to: &str) -> Result<ServerAddr, String> {
     let (snapshot, topology) = (&cluster.picture.snapshot, cluster.picture.topology());
     let target = to.parse().ok().filter(|addr: &ServerAddr| snapshot.servers.contains_key(addr));
@@ -134,7 +136,7 @@ fn only_primary(cluster: &Cluster) -> Result<&ServerAddr, String> {
     }
 }
 
-/// Fails if the target of a graceful takeover must not be promoted, or lags.
+/// Fails if the intended new primary of a graceful takeover must not be promoted, or lags.
 fn can_take_over(cluster: &Cluster, target: &ServerAddr) -> Result<(), String> {
     let Some(probe) = cluster.picture.snapshot.last(target) else { return Ok(()) };
     if rule_of(target, probe, &cluster.picture.policy) == PromotionRule::MustNot {

@@ -140,14 +140,14 @@ fn instances<'a>(clusters: impl IntoIterator<Item = &'a Cluster>) -> Vec<Instanc
     clusters.into_iter().flat_map(servers).collect()
 }
 
-/// Responds with `what` for every cluster, sorted by cluster name.
+/// Responds with the result of the function `what` for every cluster, sorted by cluster name.
 async fn all<T: Serialize>(State(backend): State<Backend>, what: fn(&Cluster) -> T) -> ApiResult {
     let mut clusters = backend.complete().await?;
     clusters.sort_by_cached_key(Cluster::name);
     Ok(Json(clusters.iter().map(what).collect::<Vec<_>>()).into_response())
 }
 
-/// Responds with `what` for the cluster that `hint` identifies.
+/// Responds with the result of the function `what` for the cluster that the name `hint` identifies.
 async fn of<T: Serialize>(State(backend): State<Backend>, hint: String, what: fn(&Cluster) -> T) -> ApiResult {
     Ok(Json(what(&names::find(&backend, &hint).await?)).into_response())
 }

@@ -79,7 +79,8 @@ async fn recover(
     preconditions::check_placement(cluster, &addr, &candidates)?;
     let mut spec = forced(cluster, to.as_ref().map(ServerAddr::to_string));
     spec.cause.server = Some(addr.to_string());
-    // Put the requester first, so that truncation does not remove it. A server name alone can fill the field.
+    // Put the requester first in the failover's reason, so that truncation does not remove it. A server name alone can
+    // fill the field.
     let reason = format!("{}: {} of {addr}", operations::requester_reason(), failure.code.name());
     spec.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
     spec.skip_hooks = lite || params.get("skipProcesses").is_some_and(|skips| skips == "true");

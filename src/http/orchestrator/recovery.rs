@@ -69,7 +69,7 @@ pub struct Step {
     message: String,
 }
 
-/// Parses a server address from a record.
+/// Parses a server address from a MysqlFailover record.
 pub(super) fn key(server: &str) -> Option<Key> {
     server.parse::<ServerAddr>().ok().as_ref().map(Key::from)
 }
@@ -88,7 +88,8 @@ pub(super) fn number(created: Option<Timestamp>, uid: Option<&str>) -> u64 {
     (second << (4 * UID_DIGITS)) | digits.unwrap_or_default()
 }
 
-/// Returns orchestrator's `UID` of a recovery, which is the record's name and not its Kubernetes UID.
+/// Returns orchestrator's `UID` of a recovery, which is the name of the MysqlFailover record and not its Kubernetes
+/// UID.
 #[must_use]
 pub fn uid(record: &MysqlFailover) -> &str {
     record.metadata.name.as_deref().unwrap_or_default()

@@ -34,7 +34,7 @@ use crate::{
     engine::cluster_state::ClusterState,
 };
 
-/// Number of entries per page.
+/// Number of entries per page of a paginated API response.
 pub(super) const PAGE: usize = 20;
 
 pub(super) fn routes() -> Table {
@@ -200,7 +200,8 @@ struct Blocked {
 }
 
 impl Blocked {
-    /// `by` is the name of the recovery whose cooldown blocks this one.
+    /// Describes the blocked recovery of the server `failed`. `by` is the name of the earlier recovery whose cooldown
+    /// blocks it.
     fn new(cluster: &Cluster, failed: &ServerAddr, analysis: &str, by: &str) -> Self {
         let record = cluster.records.iter().find(|record| recovery::uid(record) == by);
         Self {

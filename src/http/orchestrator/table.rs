@@ -17,7 +17,7 @@ pub enum ResponseFormat {
     Plain(SchemaFn),
     /// The value in the `Details` field of an envelope.
     Wrapped(SchemaFn),
-    /// The call is unsupported and always fails with an explanation.
+    /// The API call is unsupported and always fails with an explanation.
     Refused,
 }
 
@@ -34,7 +34,7 @@ pub struct Call {
     pub answer: ResponseFormat,
 }
 
-/// A set of routes and their descriptions.
+/// A set of HTTP routes, with the description of each API call.
 #[derive(Debug, Default)]
 pub(super) struct Table {
     pub(super) router: Router<Backend>,
@@ -53,7 +53,7 @@ impl Table {
         self.call(path, about, ResponseFormat::Wrapped(SchemaGenerator::subschema_for::<T>), handler)
     }
 
-    /// Adds an unsupported call.
+    /// Adds an unsupported API call to the route table.
     pub(super) fn refused(self, path: &str, about: &str, handler: MethodRouter<Backend>) -> Self {
         self.call(path, about, ResponseFormat::Refused, handler)
     }
@@ -70,7 +70,7 @@ impl Table {
         Self { router: self.router.route(path, handler), ..self }
     }
 
-    /// Adds the calls of `other`.
+    /// Adds the API calls of the route table `other`.
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.calls.extend(other.calls);
         Self { router: self.router.merge(other.router), ..self }

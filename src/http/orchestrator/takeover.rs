@@ -35,7 +35,8 @@ impl Call {
         }
     }
 
-    /// Returns the summary of the call, with or without a target in its path.
+    /// Returns the call's summary for the OpenAPI description. `target` is whether its path names the server to
+    /// promote.
     fn about(self, target: bool) -> &'static str {
         match (self, target) {
             (Self::Graceful | Self::GracefulAuto, true) => "Switches over from a healthy primary to a direct replica",
@@ -49,7 +50,8 @@ impl Call {
     }
 }
 
-/// Builds the routes. Each call identifies the cluster by a hint or by a server, and may name a target.
+/// Builds the HTTP routes of the takeover and failover calls. Each call identifies the cluster by a name or by a
+/// server, and may name the server to promote.
 pub(super) fn routes() -> Table {
     let pair = |host: &str, port: &str| format!("{host}:{port}");
     let mut table = Table::default();
@@ -107,7 +109,8 @@ fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<ActionRequ
     match (call, to) {
         (Call::ForceFailover, None) => preconditions::force_failover(cluster).map(|()| failover(None)),
         (Call::ForceTakeover, Some(to)) => Ok(failover(Some(preconditions::force_takeover(cluster, to)?.to_string()))),
-        // orchestrator has no such paths. A script gets here when a variable is empty or misplaced.
+        // orchestrator has no paths with this combination of call and server to promote. A script gets here when a
+        // variable is empty or misplaced.
         (Call::ForceFailover, Some(_)) => {
             Err("force-master-failover takes no target: use force-master-takeover".to_owned())
         }

@@ -28,7 +28,7 @@ tokio::task_local! {
 }
 
 impl Timestamps {
-    /// Makes `api` respond in this format.
+    /// Makes the router `api` use this timestamp format in its responses.
     pub(crate) fn apply(self, api: Router) -> Router {
         api.layer(middleware::from_fn(move |request: Request, next: Next| FORMAT.scope(self, next.run(request))))
     }

@@ -1,5 +1,5 @@
-//! Actions on the web page. Each has two requests: one shows the plan and one executes it. An action creates the same
-//! resource or patch as `kubectl baton`, so the operator checks, executes and records it like any other.
+//! Actions on the web page. Each has two HTTP requests: one shows the plan and one executes it. An action creates the
+//! same resource or patch as `kubectl baton`, so the operator checks, executes and records it like any other.
 
 use std::time::Duration;
 

@@ -14,9 +14,9 @@ use crate::{
     },
 };
 
-/// Number of entries per page on the audit page.
+/// Number of audit entries per page on the audit page.
 const ALL_MAX: usize = 200;
-/// Number of entries on a cluster's page. Older entries are on the audit page.
+/// Number of audit entries on a cluster's page. Older entries are on the audit page.
 const OWN_MAX: usize = 25;
 /// Label for a change that applies to all clusters.
 const EVERYWHERE: &str = "all clusters";

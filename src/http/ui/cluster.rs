@@ -43,7 +43,7 @@ struct Head<'a> {
 /// One problem (analysis), prepared for display.
 pub(super) struct Problem<'a> {
     pub(super) analysis: &'a AnalysisStatus,
-    /// Label of the affected server, or empty.
+    /// Display name of the affected server, or empty if the problem has no server.
     pub(super) server: String,
     pub(super) message: String,
     pub(super) level: Level,
@@ -85,9 +85,10 @@ impl Failover<'_> {
 
 /// A condition that blocks automatic actions.
 struct RestrictionItem {
-    /// One sentence, as HTML. It includes the command that clears the condition, because buttons need JavaScript.
+    /// Description of the restriction in one sentence, as HTML. It includes the command that clears the restriction,
+    /// because buttons need JavaScript.
     line: String,
-    /// Recovery to acknowledge, if that clears the condition.
+    /// Name of the MysqlFailover record to acknowledge, if that clears the restriction.
     record: Option<String>,
 }
 

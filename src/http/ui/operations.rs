@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// An operation as the page presents it.
+/// A `MysqlOperation` action as the web page offers it in a server's menu.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Offer {
     pub(super) action: Action,

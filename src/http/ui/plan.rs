@@ -49,9 +49,9 @@ pub(super) enum Reason {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Selection {
     None,
-    /// A new primary.
+    /// The user selects the new primary.
     Primary,
-    /// A new replication source.
+    /// The user selects the new replication source.
     Source,
 }
 
@@ -67,7 +67,7 @@ pub(super) struct Choice<'a> {
 pub(super) struct Plan<'a> {
     pub(super) form: &'a ActionForm,
     pub(super) title: String,
-    /// Explanatory sentences.
+    /// Sentences that explain what the action would do.
     pub(super) sentences: Vec<String>,
     pub(super) checks: Vec<CheckStatus>,
     pub(super) selection: Selection,
@@ -120,7 +120,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// Returns all servers except `without` as choices.
+/// Returns all servers except `without`, for the dialog's selection list.
 pub(super) fn choices<'a>(status: &'a MysqlClusterStatus, without: Option<&str>, chosen: &str) -> Vec<Choice<'a>> {
     let others = status.servers.iter().filter(|server| Some(server.address.as_str()) != without);
     let choice = |server: &'a ServerStatus| Choice {
@@ -150,7 +150,7 @@ pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckS
     CheckStatus { name: name.to_owned(), passed, detail: objection.unwrap_or_else(|| fine.to_owned()) }
 }
 
-/// Returns the reason why the operator cannot start a failover or operation now, as far as this replica knows.
+/// Returns the reason why the operator cannot start a failover or operation now, as far as this operator replica knows.
 fn busy(shared: &Shared, ClusterState { history, view, .. }: &ClusterState) -> Option<&'static str> {
     let recovers = history.unfinished.is_some() || view.as_ref().is_some_and(|view| view.recovering.is_some());
     match shared.source.node().leader {
@@ -159,7 +159,8 @@ fn busy(shared: &Shared, ClusterState { history, view, .. }: &ClusterState) -> O
     }
 }
 
-/// The operator's predicted response to a request, with a description of the action or the reason against it.
+/// The operator's predicted response to a failover or operation request, with a description of the action or the reason
+/// against it.
 enum Reply {
     Yes(String),
     No(String),
@@ -167,8 +168,8 @@ enum Reply {
     NotYet(String),
 }
 
-/// Predicts whether the operator would accept a request. Like the operator, it waits a few seconds for new probe
-/// results before it reports a refusal.
+/// Predicts whether the operator would accept a failover or operation request. Like the operator, it waits a few
+/// seconds for new probe results before it reports a refusal.
 async fn predict(
     shared: &Shared,
     cluster: &Cluster,

@@ -87,7 +87,8 @@ fn trouble(channel: &Channel) -> Option<String> {
 }
 
 impl Numbers {
-    /// Formats the values of a server. All of them are empty if the server is not responding.
+    /// Formats a server's lag, missing transactions, semi-sync role and replication error. All of them are empty if the
+    /// server is not responding.
     pub(super) fn of(picture: &ClusterState, address: &str) -> Self {
         let found = address.parse::<ServerAddr>().ok().and_then(|addr| {
             let own = picture.snapshot.servers.get(&addr)?.answering()?;

@@ -46,7 +46,8 @@ pub(super) fn obstacle(command: &str) -> Option<String> {
     obstacle_within(command, 2)
 }
 
-/// `depth` is the number of further nested `sh -c` commands to inspect.
+/// Returns the reason why `command` would fail in a hook's container. Inspects up to `depth` further levels of nested
+/// `sh -c` commands.
 fn obstacle_within(command: &str, depth: u8) -> Option<String> {
     let (mut program, mut redirected, mut moved) = (None::<String>, false, false);
     for word in split(command).words {

@@ -19,7 +19,7 @@ const DEFAULT: &str = "server default";
 /// Values by setting. An empty value overrides the default.
 type Values = BTreeMap<&'static str, String>;
 
-/// One section.
+/// One section of an MHA configuration file, such as `[server1]`.
 #[derive(Debug, Default)]
 pub(super) struct Section {
     /// The name between the brackets.

@@ -105,7 +105,7 @@ struct Call {
     side: Side,
     lines: Vec<String>,
     arguments: Vec<String>,
-    /// Shell line that follows the call.
+    /// Shell line that follows the call of the MHA script.
     after: Option<&'static str>,
 }
 
@@ -115,12 +115,12 @@ impl Call {
         Self { side, lines, arguments, after: Some(TEN_IS_SUCCESS) }
     }
 
-    /// Adds the address and port of a primary.
+    /// Adds the script arguments for the IP address and port of the old or new primary.
     fn address(&mut self, Side { variables, prefix, .. }: Side) {
         self.arguments.push(format!(r#"{prefix}ip="${variables}_HOST" {prefix}port="${variables}_PORT""#));
     }
 
-    /// Adds the account, which comes from the Secret.
+    /// Adds the script arguments for the MySQL user and password, which come from the Secret.
     fn account(&mut self, Side { prefix, .. }: Side) {
         self.arguments.push(format!(r#"{prefix}user="$MHA_USER" {prefix}password="$MHA_PASSWORD""#));
     }
@@ -205,7 +205,7 @@ impl Cluster<'_> {
         Some(format!("--ssh_options={}", quote(&format!("{SSH_OPTIONS} {options}"))))
     }
 
-    /// Adds arguments that depend on which server is the primary.
+    /// Adds script arguments that depend on which server is the primary.
     fn add(&self, call: &mut Call, side: Side, arguments: &dyn Fn(&Section) -> String) {
         let arguments = self.same(arguments).unwrap_or_else(|| {
             call.lines.push(self.case(side, &|server| format!("{}=({})", side.array, arguments(server))));
@@ -232,7 +232,8 @@ impl Cluster<'_> {
         lines.join("\n")
     }
 
-    /// Completes a call with the script in `setting`, if a server has one.
+    /// Builds the hook script that calls the MHA script in `setting` with the arguments in `call`. Returns `None` if no
+    /// server has that setting.
     fn script(&self, setting: &'static str, name: &str, on: &[HookEvent], mut call: Call) -> Option<Script> {
         self.file.any(setting)?;
         let command = |server: &Section| self.file.of(server, setting).unwrap_or_default().to_owned();

@@ -61,7 +61,7 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
     Ok((spec.into_iter().collect(), lines(&Report::new(&input, report), &file)))
 }
 
-/// Marks a group as not applied if it maps to the Secret or to a field that a reload may not set.
+/// Marks a group of settings as not applied if it maps to the Secret or to a field that a reload may not set.
 fn restrict_to_reloadable(group: Group) -> Group {
     let becomes = match group.becomes {
         Becomes::Field(path, _) if !FIELDS.contains(&path) => Becomes::Nothing(NOT_RELOADED),

@@ -12,7 +12,7 @@ pub struct ApiWritten<'a> {
     pub kind: &'static str,
     /// Object as `namespace/name`.
     pub object: &'a str,
-    /// Outcome of the write.
+    /// Outcome of the write to the API server.
     pub outcome: WriteOutcome,
     /// Duration of the write, in milliseconds.
     pub took_ms: u64,

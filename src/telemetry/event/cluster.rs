@@ -48,14 +48,15 @@ impl Event for InvalidCluster<'_> {
     }
 }
 
-/// The view of a cluster, from which its status is written, changed.
+/// The operator's summary of a cluster's state (`ClusterView`) changed. The `MysqlCluster` status is written from that
+/// summary.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterViewChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Current view.
+    /// Current summary of the cluster's state.
     pub view: &'a ClusterView,
-    /// Previously reported view, if any.
+    /// Previously reported summary of the cluster's state, if any.
     pub before: Option<&'a ClusterView>,
 }
 
@@ -104,7 +105,7 @@ fn has_dead_primary(view: &ClusterView) -> bool {
 /// A `MysqlCluster` was deleted. Emitting this event removes its metric series.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterRemoved<'a> {
-    /// Deleted cluster.
+    /// Namespace and name of the deleted `MysqlCluster`.
     pub cluster: &'a ClusterKey,
 }
 

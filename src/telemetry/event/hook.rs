@@ -13,7 +13,7 @@ use crate::{
 pub struct HookEnded<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record that triggered the hook. Empty for an event without a record.
+    /// Name of the MysqlFailover record that triggered the hook. Empty for a hook event that has no such record.
     pub record: &'a str,
     /// Hook name and triggering event.
     pub run: &'a Run,

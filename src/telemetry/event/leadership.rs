@@ -8,7 +8,7 @@ use crate::telemetry::{
 /// This process became the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct LeadershipGained<'a> {
-    /// Holder identity of this process.
+    /// Identity of this process as the holder of the leader Lease.
     pub identity: &'a str,
     /// Lease as `namespace/name`.
     pub lease: &'a str,
@@ -25,11 +25,11 @@ impl Event for LeadershipGained<'_> {
 /// This process is no longer the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct LeadershipLost<'a> {
-    /// Holder identity of this process.
+    /// Identity of this process as the former holder of the leader Lease.
     pub identity: &'a str,
     /// Lease as `namespace/name`.
     pub lease: &'a str,
-    /// Human-readable reason.
+    /// Human-readable reason why leadership was lost.
     pub reason: &'a str,
 }
 
@@ -46,11 +46,11 @@ impl Event for LeadershipLost<'_> {
 pub struct LeaseWritten<'a> {
     /// Lease as `namespace/name`.
     pub lease: &'a str,
-    /// Outcome of the write.
+    /// Outcome of the Lease write.
     pub outcome: WriteOutcome,
-    /// Duration of the write, in milliseconds.
+    /// Duration of the Lease write, in milliseconds.
     pub took_ms: u64,
-    /// Start time of the write, in milliseconds since the Unix epoch.
+    /// Start time of the Lease write, in milliseconds since the Unix epoch.
     pub at_unix_ms: u64,
     /// Error message. Empty if the write was applied.
     pub error: &'a str,

@@ -38,14 +38,14 @@ impl Event for Listening {
     }
 }
 
-/// A stage of the shutdown finished or timed out.
+/// A stage of the operator's shutdown finished or timed out.
 #[derive(Debug, Clone, Copy)]
 pub struct StageStopped {
-    /// Name of the stage.
+    /// Name of the shutdown stage.
     pub stage: &'static str,
-    /// Duration of the stage, in milliseconds.
+    /// Duration of the shutdown stage, in milliseconds.
     pub took_ms: u64,
-    /// Whether the stage finished before its timeout. If not, the shutdown continued without it.
+    /// Whether the shutdown stage finished before its timeout. If not, the shutdown continued without it.
     pub in_time: bool,
 }
 

@@ -16,14 +16,14 @@ use crate::{
 pub struct QuarantineChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Previous entries.
+    /// Quarantined servers before the change.
     pub before: &'a [Quarantined],
-    /// Current entries.
+    /// Quarantined servers after the change.
     pub now: &'a [Quarantined],
 }
 
 impl QuarantineChanged<'_> {
-    /// Returns the entries that are new or have changed.
+    /// Returns the servers that are newly quarantined or whose quarantine entry has changed.
     fn changed(&self) -> impl Iterator<Item = &Quarantined> {
         self.now.iter().filter(|entry| !self.before.contains(entry))
     }

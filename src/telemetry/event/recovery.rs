@@ -160,11 +160,11 @@ pub struct StepTaken<'a> {
     pub epoch: u64,
     /// Name of the action, such as `StopReceiver`.
     pub step: &'a str,
-    /// Server on which the step ran.
+    /// Server on which the recovery step ran.
     pub server: &'a ServerAddr,
-    /// Duration of the step, in milliseconds.
+    /// Duration of the recovery step, in milliseconds.
     pub took_ms: u64,
-    /// Outcome of the step.
+    /// Outcome of the recovery step.
     pub outcome: &'a Outcome,
 }
 

@@ -1,4 +1,4 @@
-//! Telemetry event for route updates.
+//! Telemetry event for updates of client routing: DNS names, proxies, Consul keys and the replica Service.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::{
 pub struct RouteChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Display name of the route.
+    /// Display name of the DNS name, proxy, Consul keys or Service that was updated.
     pub route: &'a str,
-    /// Servers to which the route points, or should have pointed.
+    /// Servers to which clients are now routed, or would have been if the update had succeeded.
     pub to: &'a str,
-    /// Duration of the update.
+    /// Duration of the routing update.
     pub took: Duration,
     /// Success, or the error message.
     pub result: Result<(), &'a str>,

@@ -1,7 +1,8 @@
 //! Translates the module paths in log directives to log targets, so that directives keep working when code moves.
 
-/// Module paths that users know, each with a module that logs for it now. The library re-exports the crates under
-/// other names, and earlier releases had another layout.
+/// Pairs of a module path that users write in log directives and a current log target that it stands for. The two
+/// differ because the library re-exports the crates under other names, and because earlier releases had another module
+/// layout.
 const TARGETS: &[(&str, &str)] = &[
     ("baton::app", "baton::controllers"),
     ("baton::app", "baton::http::backend"),

@@ -1,5 +1,5 @@
-//! Lets a standby wait for fresh probes. It sees a change that the leader made to a server only with its own next probe
-//! of that server.
+//! Lets a standby operator replica wait for fresh probes. It sees a change that the leader made to a server only with
+//! its own next probe of that server.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use tokio::time::{sleep, timeout};
 use super::ClusterHandle;
 use crate::core::model::{id::ServerAddr, time::Mono};
 
-/// Maximum wait for the next probe.
+/// Maximum time to wait for new probe results of the servers.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause before the cluster's task is queried again.
+/// Interval between queries of the cluster's task while waiting for new probe results.
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl ClusterHandle {

@@ -68,8 +68,9 @@ impl ApiBackend {
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
         let unreadable = unreadable.filter(|key| key.name == name && !known.contains_key(key));
         let mut found: Vec<_> = named.chain(unreadable.map(|key| (NameMatch::Name, key))).collect();
-        // An object that has never been served takes no name from a cluster of another namespace. One that has been served
-        // keeps the name ambiguous, or its scripts would suddenly act on the other cluster.
+        // A MysqlCluster that has never been managed does not compete for a name with a managed cluster of another
+        // namespace. One that was managed before keeps the name ambiguous. Otherwise scripts written for it would
+        // suddenly act on the other cluster.
         let was_managed = |key: &ClusterKey| {
             known.get(key).is_some_and(|it| it.status.as_ref().is_some_and(|it| it.primary.is_some()))
         };
@@ -81,7 +82,8 @@ impl ApiBackend {
         Some((best, found.into_iter().filter(|(by, _)| *by == best).map(|(_, key)| key).collect()))
     }
 
-    /// Removes the alias of a cluster if it is the name of another cluster that is served, so that lists do not show it.
+    /// Removes a cluster's alias if it is the name of another managed cluster, so that API lists do not show that
+    /// alias.
     pub(super) fn drop_taken_alias(&self, cluster: &mut Cluster) {
         let Some(alias) = cluster.registered.alias.as_deref() else { return };
         let taken = self.known.borrow().iter().any(|(key, object)| {
@@ -93,7 +95,8 @@ impl ApiBackend {
     }
 
     /// Returns how `name` matches one cluster. `has_name` is whether the MysqlCluster has that cluster name.
-    /// `listed_servers` returns the servers in its spec and status, which are used if the cluster has no view yet.
+    /// `listed_servers` returns the servers in its spec and status, which are used if the cluster has not published a
+    /// `ClusterView` yet.
     fn match_kind(
         &self,
         key: &ClusterKey,
