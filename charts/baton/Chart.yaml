@@ -1,4 +1,4 @@
-# The chart's version follows the operator's: one release, one pair of numbers.
+# The chart and the operator are released together, with the same version.
 apiVersion: v2
 name: baton
 description: Kubernetes operator that keeps MySQL replication clusters available

@@ -299,7 +299,7 @@ async fn configuring_hooks_requires_permission_to_create_jobs() {
         path.to_string_lossy().into_owned()
     };
     let without_jobs = run(&helm, &args).unwrap();
-    assert!(without_jobs.contains("install its chart with jobs.enabled=true first"), "{without_jobs}");
+    assert!(without_jobs.contains("upgrade the chart with jobs.enabled=true"), "{without_jobs}");
     let policy = run(&helm, &[&args[..], &["--set", "jobs.enabled=true"]].concat()).unwrap();
     assert!(!policy.contains("first"), "{policy}");
     run("kubectl", &["apply", "-f", &file("policy.yaml", &policy)]).unwrap();
@@ -324,7 +324,7 @@ async fn configuring_hooks_requires_permission_to_create_jobs() {
         // would not send the unchanged object again.
         let trial = ["apply", "--dry-run=server", "--as", "ada", "-f", &cluster(hooks.clone())];
         let refused = run("kubectl", &[&namespace[..], &trial].concat()).err().map(|error| error.to_string());
-        refused.is_some_and(|error| error.contains("to write them you need the right to create Jobs"))
+        refused.is_some_and(|error| error.contains("changing one requires permission to create Jobs"))
     };
     fixture.until("refused", refused).await;
     apply(&cluster(json!([])), "ada").unwrap();

@@ -22,10 +22,10 @@ use super::{
 const NAME: &str = "shop.db.example";
 
 /// Message with which the platform's hook vetoes a change of primary.
-const AT_WORK: &str = "ann is at work on shop";
+const UNDER_MAINTENANCE: &str = "shop is under maintenance by ann";
 
 fn is_at_work(status: &Value) -> bool {
-    status["message"].as_str().is_some_and(|why| why.contains(AT_WORK))
+    status["message"].as_str().is_some_and(|why| why.contains(UNDER_MAINTENANCE))
 }
 
 /// Executes an SQL file as the `mysql` client does, including `DELIMITER` commands.
@@ -209,7 +209,7 @@ impl Stage {
         assert_eq!((&status["phase"], &status["to"]), (&json!("Succeeded"), &json!(second)), "{status:#}");
         self.moved(clients, first, second).await;
         let notifications = [
-            format!(r#"Retail, {NAME}: {first} hands over to {second}. ann: new kernel"}}"#),
+            format!(r#"Retail, {NAME}: {first} is switching over to {second}. ann: new kernel"}}"#),
             format!(r#"/monitoring/shop {{"primary": "{second}"}}"#),
             format!(r#"/chat {{"text": "{NAME}: Succeeded. {second} "}}"#),
         ];
@@ -235,7 +235,7 @@ impl Stage {
         assert!(status["phase"] == "Refused" && is_at_work(&status), "{status:#}");
         let [over] = self.notifications(3).await;
         assert!(
-            over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK),
+            over.contains(&format!("{NAME}: Refused. ")) && over.contains(UNDER_MAINTENANCE),
             "the switchover must not start: {over}"
         );
         self.platform.at_work(false).await;
@@ -281,11 +281,11 @@ impl Stage {
         self.failover("refused", |status| status["phase"] == "Refused" && is_at_work(status)).await;
         let [_, second, _] = &self.servers;
         let [over] = self.notifications(6).await;
-        assert!(over.contains(&format!("{NAME}: Refused. ")) && over.contains(AT_WORK), "{over}");
+        assert!(over.contains(&format!("{NAME}: Refused. ")) && over.contains(UNDER_MAINTENANCE), "{over}");
         let job = format!("status: 2\nmode: DeadPrimary\nreason:\nrequested_by:\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {second}\nnew_primary:\nlog: mysqlfailover/shop-");
         let shown = self.shown("A vetoed failover", 6, &job).await;
-        assert!(shown.contains("\ndetails: vetoed by hook may-it-change: "), "{shown}");
+        assert!(shown.contains("\ndetails: vetoed by hook platform-check: "), "{shown}");
         self.platform.at_work(false).await;
         shown
     }

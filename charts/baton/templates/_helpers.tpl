@@ -1,4 +1,4 @@
-{{- /* Names, labels and the rules of a Role, each in one place. */ -}}
+{{- /* Shared names, labels, RBAC rules and validation of the values. */ -}}
 
 {{- define "baton.name" -}}
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" -}}
@@ -36,45 +36,45 @@
 {{- end -}}
 {{- end -}}
 
-{{- /* Wishes that exclude each other end here, and not at the API server or later. */ -}}
+{{- /* Rejects conflicting values when the chart is rendered, before anything is applied. */ -}}
 {{- define "baton.check" -}}
 {{- if not .Values.rbac.clusterWide -}}
 {{- if not .Values.namespaces -}}
-{{- fail "rbac.clusterWide=false needs the namespaces that are served: set namespaces" -}}
+{{- fail "rbac.clusterWide=false requires namespaces; list the namespaces that the operator manages" -}}
 {{- end -}}
 {{- if .Values.crds.install -}}
-{{- fail "the custom resource definitions are cluster-wide: with rbac.clusterWide=false set crds.install=false, and have them installed" -}}
+{{- fail "rbac.clusterWide=false cannot install the CRDs, which are cluster-scoped; set crds.install=false and ask a cluster administrator to install them" -}}
 {{- end -}}
 {{- if or .Values.jobs.enabled .Values.fleets.enabled -}}
-{{- fail "jobs.enabled and fleets.enabled need admission policies, which are cluster-wide: not with rbac.clusterWide=false" -}}
+{{- fail "jobs.enabled and fleets.enabled require rbac.clusterWide=true, because their admission policies are cluster-scoped" -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.api -}}
 {{- if and (eq .authentication "Basic") (not .usersSecretName) -}}
-{{- fail "api.authentication=Basic needs api.usersSecretName" -}}
+{{- fail "api.authentication=Basic requires api.usersSecretName" -}}
 {{- end -}}
 {{- if and (eq .authentication "Proxy") (not .proxy.from) -}}
-{{- fail "api.authentication=Proxy needs api.proxy.from: anybody can send a header" -}}
+{{- fail "api.authentication=Proxy requires api.proxy.from, because any client can forge the user header; list the trusted proxies" -}}
 {{- end -}}
 {{- if and (eq .authentication "Token") (not $.Values.rbac.clusterWide) -}}
-{{- fail "api.authentication=Token needs the right to review tokens, which is cluster-wide: not with rbac.clusterWide=false" -}}
+{{- fail "api.authentication=Token requires rbac.clusterWide=true, because creating TokenReviews is a cluster-wide permission" -}}
 {{- end -}}
 {{- if and (eq .authentication "Certificate") (not .tls.clientCaSecretName) -}}
-{{- fail "api.authentication=Certificate needs api.tls.clientCaSecretName" -}}
+{{- fail "api.authentication=Certificate requires api.tls.clientCaSecretName" -}}
 {{- end -}}
 {{- if and .tls.clientCaSecretName (not .tls.secretName) -}}
-{{- fail "api.tls.clientCaSecretName needs api.tls.secretName" -}}
+{{- fail "api.tls.clientCaSecretName requires api.tls.secretName" -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.metrics.serviceMonitor.enabled (not .Values.metrics.service.enabled) -}}
-{{- fail "metrics.serviceMonitor.enabled needs metrics.service.enabled" -}}
+{{- fail "metrics.serviceMonitor.enabled requires metrics.service.enabled" -}}
 {{- end -}}
 {{- if and .Values.metrics.serviceMonitor.enabled .Values.metrics.podMonitor.enabled -}}
-{{- fail "metrics.serviceMonitor and metrics.podMonitor would scrape each replica twice: enable one" -}}
+{{- fail "metrics.serviceMonitor and metrics.podMonitor would scrape each operator pod twice; enable only one of them" -}}
 {{- end -}}
 {{- end -}}
 
-{{- /* Secrets of the API by the names under which they are mounted, as JSON. */ -}}
+{{- /* The Secrets that the HTTP API uses, as a JSON map from volume name to Secret name. */ -}}
 {{- define "baton.apiSecrets" -}}
 {{- $secrets := dict -}}
 {{- with .Values.api -}}
@@ -88,7 +88,7 @@
 {{- toJson $secrets -}}
 {{- end -}}
 
-{{- /* Who may use the API, as the operator's environment has it. */ -}}
+{{- /* Environment variables that configure the HTTP API's authentication and TLS. */ -}}
 {{- define "baton.apiEnv" -}}
 {{- with .Values.api -}}
 {{- if ne .authentication "None" -}}
@@ -134,7 +134,7 @@
 {{- join "," $names -}}
 {{- end -}}
 
-{{- /* Where Jobs run, as JSON: in the namespaces of the clusters. */ -}}
+{{- /* The namespaces in which Jobs may run, as JSON. A Job runs in the namespace of its MysqlCluster. */ -}}
 {{- define "baton.jobNamespaces" -}}
 {{- $namespaces := .Values.jobs.namespaces | default .Values.namespaces | default (list .Release.Namespace) -}}
 {{- toJson (dict "names" $namespaces) -}}
@@ -153,24 +153,24 @@ app.kubernetes.io/component: operator
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
-{{- /* What the operator may do where it serves clusters. Secrets are read by name and never listed. */ -}}
+{{- /* The operator's RBAC rules in the namespaces that it manages. Secrets are read by name and never listed. */ -}}
 {{- define "baton.rules" -}}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters, mysqlswitchovers, mysqloperations]
   verbs: [get, list, watch]
-# A primary whose pod is being deleted hands over, where its label asks for that; and what orchestrator's API is asked for.
+# For requests through the orchestrator API and the web UI, and for the switchover before a labeled primary pod is deleted.
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlswitchovers, mysqloperations]
   verbs: [create]
-# What people register of clusters by that API.
+# Stores the downtimes, promotion rules and tags that users set through the orchestrator API.
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlregistrations]
   verbs: [get, list, watch, create, update]
-# The web page shows the checks of a switchover first, and removes that dry run; and old ones go.
+# Deletes old requests, and the dry runs that the web UI creates to show a switchover's checks.
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlswitchovers, mysqloperations]
   verbs: [delete]
-# What people decide on the web page: pauses, maintenance, acknowledgements.
+# For pauses, maintenance and acknowledgments that users request in the web UI.
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters, mysqlfailovers]
   verbs: [patch]
@@ -208,7 +208,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   verbs: [create, patch]
 {{- end -}}
 
-{{- /* What a Job may do that carries out or completes a failover. */ -}}
+{{- /* RBAC rules of the Jobs that execute or complete a failover. */ -}}
 {{- define "baton.jobRules" -}}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters, mysqlfailovers, mysqlregistrations]
@@ -216,7 +216,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters/status, mysqlfailovers/status]
   verbs: [update]
-# The servers of clusters that select pods.
+# Finds the servers of a cluster that has a podSelector.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]

@@ -1,4 +1,4 @@
-{{- /* The API for users that Baton knows: where it is found, and whom it may ask about their tokens. */ -}}
+{{- /* The Service of the authenticated HTTP API, and the operator's permission to review Kubernetes tokens. */ -}}
 {{- with .Values.api }}
 {{- if ne .authentication "None" }}
 apiVersion: v1

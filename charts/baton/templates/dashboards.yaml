@@ -2,17 +2,17 @@
 {{- $root := . }}
 {{- with .Values.metrics.dashboards }}
 {{- if .enabled }}
-{{- $wish := . }}
+{{- $settings := . }}
 {{- range $path, $_ := $root.Files.Glob "files/dashboards/*.json" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "baton.fullname" $root }}-dashboard-{{ base $path | trimSuffix ".json" | trimPrefix "baton-" }}
-  namespace: {{ $wish.namespace | default $root.Release.Namespace }}
+  namespace: {{ $settings.namespace | default $root.Release.Namespace }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
-    {{- toYaml $wish.labels | nindent 4 }}
-  {{- with $wish.annotations }}
+    {{- toYaml $settings.labels | nindent 4 }}
+  {{- with $settings.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -1,4 +1,4 @@
-{{- /* The operator: all replicas watch, the one that holds the Lease acts. */ -}}
+{{- /* The operator. Every replica probes the MySQL servers, and only the leader, which holds the Lease, changes them. */ -}}
 {{- include "baton.check" . -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -16,7 +16,7 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
-      # A warm one is always there.
+      # Keeps a ready replica available to take over during a rollout.
       maxUnavailable: 0
       maxSurge: 1
   template:
@@ -171,7 +171,7 @@ spec:
             {{- end }}
           lifecycle:
             preStop:
-              # Until every node has taken the pod out of its Services, requests still arrive.
+              # Requests keep arriving until every node has removed the pod from its Service endpoints.
               sleep:
                 seconds: 3
           livenessProbe:
@@ -192,7 +192,7 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            # Certificates for MySQL are handed to the driver as files; they live in memory only.
+            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
             - name: tmp
               mountPath: /tmp
             {{- range $name, $_ := include "baton.apiSecrets" . | fromJson }}

@@ -1,4 +1,4 @@
-{{- /* Hooks run as Jobs that the operator creates: who writes them must be allowed to create Jobs anyway. */ -}}
+{{- /* The operator runs hooks as Jobs. This policy requires the author of a hook to have permission to create Jobs too. */ -}}
 {{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -22,7 +22,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [mysqlclusters, mysqlfleets]
   matchConditions:
-    # Of a fleet those of its template: the operator writes them into clusters by its own right.
+    # A fleet's template is checked too, because the operator copies its hooks into clusters with its own permissions.
     - name: writes-hooks
       expression: >-
         request.resource.resource == 'mysqlfleets'
@@ -32,11 +32,11 @@ spec:
           (oldObject == null || !has(oldObject.spec.hooks) || object.spec.hooks != oldObject.spec.hooks)
   validations:
     - expression: authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
-      message: "hooks run as Jobs: to write them you need the right to create Jobs in this namespace"
+      message: "hooks run as Jobs, so adding or changing one requires permission to create Jobs in this namespace"
       reason: Forbidden
     {{- if not .Values.jobs.enabled }}
     - expression: "false"
-      message: "hooks run as Jobs, and this operator may create none: install its chart with jobs.enabled=true first"
+      message: "hooks run as Jobs, but the operator has no permission to create Jobs; upgrade the chart with jobs.enabled=true"
     {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

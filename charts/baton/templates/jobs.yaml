@@ -1,5 +1,5 @@
-{{- /* Who the Jobs are that complete failovers or carry them out, what they may do, and where the operator may create
-them: who may create Jobs in a namespace can act there as any of its ServiceAccounts. */ -}}
+{{- /* The ServiceAccount and Role of failover Jobs, and the operator's permission to create Jobs. That permission is granted
+per namespace, because a Job can run as any ServiceAccount of its namespace. */ -}}
 {{- if .Values.jobs.enabled }}
 {{- $root := . }}
 {{- $account := .Values.jobs.serviceAccount.name }}
@@ -53,15 +53,15 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, create]
-  # Pods that hooks name.
+  # Reads the PodTemplates that hooks reference.
   - apiGroups: [""]
     resources: [podtemplates]
     verbs: [get]
-  # What a hook printed, for the record.
+  # Copies the end of a hook's output into the record's status.
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
-  # They alone tell why a Job gets no pod.
+  # Only Events show why a Job's pod cannot be created.
   - apiGroups: [""]
     resources: [events]
     verbs: [list]

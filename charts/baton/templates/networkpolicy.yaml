@@ -1,4 +1,4 @@
-{{- /* Who reaches the operator and the pods of hooks, and what they reach. */ -}}
+{{- /* Ingress and egress rules for the operator's pods and for hook pods. */ -}}
 {{- with .Values.networkPolicy }}
 {{- if .enabled }}
 apiVersion: networking.k8s.io/v1
@@ -14,7 +14,7 @@ spec:
       {{- include "baton.selectorLabels" $ | nindent 6 }}
   policyTypes: [Ingress{{ if .egress }}, Egress{{ end }}]
   ingress:
-    # The kubelet, and proxies that ask who the primary is.
+    # For kubelet probes, and for load balancers that check which server is the primary.
     - ports:
         - port: health
     - ports:
@@ -38,7 +38,7 @@ spec:
 {{- if $.Values.jobs.enabled }}
 {{- range (include "baton.jobNamespaces" $ | fromJson).names }}
 ---
-# The pods of hooks: nobody has to reach them.
+# Hook pods need no ingress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

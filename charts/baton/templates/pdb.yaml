@@ -1,4 +1,4 @@
-{{- /* A drained node never takes both replicas at once. */ -}}
+{{- /* Keeps node drains from evicting all operator replicas at once. */ -}}
 {{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicaCount) 1) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -14,7 +14,7 @@ spec:
     matchLabels:
       {{- include "baton.selectorLabels" . | nindent 6 }}
 {{- end }}
-{{- /* Nor two servers of a cluster. */ -}}
+{{- /* Keeps node drains from evicting two servers of one MySQL cluster at once. */ -}}
 {{- range .Values.podDisruptionBudget.clusters }}
 ---
 apiVersion: policy/v1

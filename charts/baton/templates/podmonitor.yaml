@@ -1,4 +1,4 @@
-{{- /* For the Prometheus Operator, without a Service. */ -}}
+{{- /* Lets the Prometheus Operator scrape the operator's pods without a Service. */ -}}
 {{- if .Values.metrics.podMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

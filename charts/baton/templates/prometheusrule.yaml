@@ -1,6 +1,6 @@
 {{- /* The alerts of files/alerts.yaml, for the Prometheus Operator. */ -}}
-{{- $wish := .Values.metrics.rules }}
-{{- if $wish.enabled }}
+{{- $settings := .Values.metrics.rules }}
+{{- if $settings.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -8,7 +8,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "baton.labels" . | nindent 4 }}
-    {{- with $wish.selectorLabels }}
+    {{- with $settings.selectorLabels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
@@ -16,10 +16,10 @@ spec:
     {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
     {{- $rules := list }}
     {{- range .rules }}
-    {{- if not (has .alert $wish.disabled) }}
-    {{- $_ := set . "labels" (merge .labels $wish.labels) }}
+    {{- if not (has .alert $settings.disabled) }}
+    {{- $_ := set . "labels" (merge .labels $settings.labels) }}
     {{- $page := trimPrefix "docs/" .annotations.runbook_url }}
-    {{- $_ := set .annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" $wish.runbooks) $page) }}
+    {{- $_ := set .annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" $settings.runbooks) $page) }}
     {{- $rules = append $rules . }}
     {{- end }}
     {{- end }}

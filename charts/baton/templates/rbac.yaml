@@ -1,4 +1,4 @@
-{{- /* What the operator may do: in all namespaces or in the named ones, and with its Lease at home. */ -}}
+{{- /* The operator's roles: for all or the listed namespaces, for nodes, and for the Lease in its own namespace. */ -}}
 {{- if .Values.rbac.create }}
 {{- $root := . }}
 {{- $name := include "baton.fullname" . }}
@@ -99,16 +99,16 @@ metadata:
   labels:
     {{- include "baton.labels" . | nindent 4 }}
 rules:
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # list too: the API server asks for it where a watch on one name begins with a list.
+  # list is required because the watch on the Lease starts with a list request.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [{{ include "baton.leaseName" . | quote }}]
     verbs: [get, list, watch, update]
-  # The switch for all clusters; a name cannot be given for what does not exist yet here either.
+  # The ConfigMap that pauses all clusters. RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]

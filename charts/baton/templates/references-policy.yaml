@@ -1,9 +1,9 @@
 {{- /*
-The operator reads or mounts the objects that a MysqlCluster or a MysqlFleet names, with its own rights. This policy requires the
-author to have those rights too. A reference is checked when it is new, and when the spec changes where the object is sent.
+The operator reads or mounts the objects that a MysqlCluster or a MysqlFleet names, with its own permissions. This policy requires the
+author to have those permissions too. A reference is checked when it is new, and when the spec changes where the object is sent.
 
 The API server allows two authorization checks in one expression and 28 in one policy. Each of the first $slots references therefore
-has a validation of its own, and any further ones need the right to all objects of their kind.
+has a validation of its own, and any further ones need permission to get all objects of their kind.
 */ -}}
 {{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
 {{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
@@ -39,7 +39,7 @@ spec:
       expression: request.resource.resource == 'mysqlfleets'
     - name: new
       expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
-    # A cluster that is handed to a fleet gets that fleet's addresses, so all its references count as new.
+    # A cluster that a fleet adopts gets that fleet's addresses, so all its references count as new.
     - name: old
       expression: >-
         oldObject == null ||
@@ -109,21 +109,21 @@ spec:
     - expression: >-
         size({{ $list }}) == 0 || authorizer.group('').resource({{ $list }}[0].split('/', 2)[0])
         .namespace(request.namespace).name({{ $list }}[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + {{ $list }}[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + {{ $list }}[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     {{- end }}
     {{- range list "secrets" "configmaps" "serviceaccounts" "persistentvolumeclaims" }}
     - expression: >-
         !variables.references{{ $slots }}.exists(r, r.startsWith('{{ . }}/')) ||
         authorizer.group('').resource('{{ . }}').namespace(request.namespace).check('get').allowed()
-      message: "this change names more than {{ $slots }} objects: make it in several steps, or with the right to get all {{ . }} of the namespace"
+      message: "this change references more than {{ $slots }} objects; make it in several steps, or obtain permission to get all {{ . }} in the namespace"
       reason: Forbidden
     {{- end }}
     - expression: >-
         !variables.export.?volumeClaimName.hasValue() ||
         authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
-      message: "a Job mounts failover.export.volumeClaimName: to set it you need the right to create Jobs in this namespace"
+      message: "a Job mounts failover.export.volumeClaimName, so setting it requires permission to create Jobs in this namespace"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

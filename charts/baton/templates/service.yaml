@@ -1,4 +1,4 @@
-{{- /* Where Prometheus finds the metrics of every replica. */ -}}
+{{- /* The Service through which Prometheus discovers every operator replica. */ -}}
 {{- if .Values.metrics.service.enabled }}
 apiVersion: v1
 kind: Service
@@ -15,7 +15,7 @@ metadata:
   {{- end }}
 spec:
   clusterIP: None
-  # Also of a replica that is not ready: that is when they are wanted.
+  # Includes unready replicas, whose metrics are needed to diagnose them.
   publishNotReadyAddresses: true
   selector:
     {{- include "baton.selectorLabels" . | nindent 4 }}

@@ -1,4 +1,4 @@
-{{- /* Who the operator is to the API server. */ -}}
+{{- /* The operator's ServiceAccount. */ -}}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount

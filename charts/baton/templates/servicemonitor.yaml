@@ -1,4 +1,4 @@
-{{- /* For the Prometheus Operator. */ -}}
+{{- /* Lets the Prometheus Operator scrape the metrics Service. */ -}}
 {{- if and .Values.metrics.service.enabled .Values.metrics.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

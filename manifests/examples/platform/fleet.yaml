@@ -16,7 +16,7 @@ spec:
     hooks:
       # Refuses a switchover while the cluster is in the platform's maintenance table, and otherwise starts the job row.
       # Add PreFailover to refuse failovers too. They then depend on this database, and on the hook's pod starting in time.
-      - name: may-it-change
+      - name: platform-check
         events: [PreSwitchover]
         failurePolicy: Abort
         timeout: 30s
@@ -36,7 +36,7 @@ spec:
         events: [PreSwitchover]
         http:
           url: http://platform-messages:8080/chat
-          body: '{"text": "$(BATON_TIME) Retail, $(BATON_DOMAIN): $(BATON_OLD_PRIMARY) hands over to $(BATON_NEW_PRIMARY). $(BATON_REQUESTED_BY): $(BATON_REASON)"}'
+          body: '{"text": "$(BATON_TIME) Retail, $(BATON_DOMAIN): $(BATON_OLD_PRIMARY) is switching over to $(BATON_NEW_PRIMARY). $(BATON_REQUESTED_BY): $(BATON_REASON)"}'
       # Marks the job row of a failover as running. The failover does not wait for this hook.
       - name: job-row-begins
         events: [PreFailover]
@@ -73,7 +73,7 @@ spec:
             - BATON_PHASE
             - BATON_MESSAGE
             - BATON_LOG
-      - name: it-is-over
+      - name: announce-result
         events: [PostFailover, PostUnsuccessfulFailover]
         http:
           url: http://platform-messages:8080/chat

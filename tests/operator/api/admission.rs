@@ -201,7 +201,7 @@ async fn author_needs_access_to_every_referenced_object() {
         chart.accepts("limited", FLEET, &source("own")).await;
     }
     let claim = cluster("own", json!({ "failover": { "export": { "volumeClaimName": "own" } } }));
-    chart.refuses("viewer", CLUSTER, &claim, "the right to create Jobs").await;
+    chart.refuses("viewer", CLUSTER, &claim, "permission to create Jobs").await;
     // A template without credentials requires access to all Secrets, because an existing cluster in the fleet would
     // keep its own Secret.
     chart.refuses("limited", FLEET, &fleet(seeds(), json!({ "paused": true })), "secrets/*").await;
