@@ -301,7 +301,7 @@ async fn configuring_hooks_requires_permission_to_create_jobs() {
     let without_jobs = run(&helm, &args).unwrap();
     assert!(without_jobs.contains("upgrade the chart with jobs.enabled=true"), "{without_jobs}");
     let policy = run(&helm, &[&args[..], &["--set", "jobs.enabled=true"]].concat()).unwrap();
-    assert!(!policy.contains("first"), "{policy}");
+    assert!(!policy.contains("upgrade the chart"), "{policy}");
     run("kubectl", &["apply", "-f", &file("policy.yaml", &policy)]).unwrap();
     let namespace = ["-n", fixture.namespace()];
     let verbs = ["create", "role", "owner", "--verb=get,create,patch", "--resource=mysqlclusters.mysql.baton.dev"];
