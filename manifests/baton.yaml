@@ -24,7 +24,7 @@ spec:
       app.kubernetes.io/instance: baton
   policyTypes: [Ingress]
   ingress:
-    # The kubelet, and proxies that ask who the primary is.
+    # For kubelet probes, and for load balancers that check which server is the primary.
     - ports:
         - port: health
     - ports:
@@ -3827,19 +3827,19 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlswitchovers, mysqloperations]
     verbs: [get, list, watch]
-  # A primary whose pod is being deleted hands over, where its label asks for that; and what orchestrator's API is asked for.
+  # For requests through the orchestrator API and the web UI, and for the switchover before a labeled primary pod is deleted.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [create]
-  # What people register of clusters by that API.
+  # Stores the downtimes, promotion rules and tags that users set through the orchestrator API.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlregistrations]
     verbs: [get, list, watch, create, update]
-  # The web page shows the checks of a switchover first, and removes that dry run; and old ones go.
+  # Deletes old requests, and the dry runs that the web UI creates to show a switchover's checks.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [delete]
-  # What people decide on the web page: pauses, maintenance, acknowledgements.
+  # For pauses, maintenance and acknowledgments that users request in the web UI.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers]
     verbs: [patch]
@@ -3930,16 +3930,16 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # list too: the API server asks for it where a watch on one name begins with a list.
+  # list is required because the watch on the Lease starts with a list request.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: ["baton"]
     verbs: [get, list, watch, update]
-  # The switch for all clusters; a name cannot be given for what does not exist yet here either.
+  # The ConfigMap that pauses all clusters. RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
@@ -3985,7 +3985,7 @@ metadata:
     prometheus.io/path: /metrics
 spec:
   clusterIP: None
-  # Also of a replica that is not ready: that is when they are wanted.
+  # Includes unready replicas, whose metrics are needed to diagnose them.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: baton
@@ -4016,7 +4016,7 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
-      # A warm one is always there.
+      # Keeps a ready replica available to take over during a rollout.
       maxUnavailable: 0
       maxSurge: 1
   template:
@@ -4092,7 +4092,7 @@ spec:
               containerPort: 8080
           lifecycle:
             preStop:
-              # Until every node has taken the pod out of its Services, requests still arrive.
+              # Requests keep arriving until every node has removed the pod from its Service endpoints.
               sleep:
                 seconds: 3
           livenessProbe:
@@ -4121,7 +4121,7 @@ spec:
               cpu: 100m
               memory: 64Mi
           volumeMounts:
-            # Certificates for MySQL are handed to the driver as files; they live in memory only.
+            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
             - name: tmp
               mountPath: /tmp
       volumes:
@@ -4149,7 +4149,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [mysqlclusters, mysqlfleets]
   matchConditions:
-    # Of a fleet those of its template: the operator writes them into clusters by its own right.
+    # A fleet's template is checked too, because the operator copies its hooks into clusters with its own permissions.
     - name: writes-hooks
       expression: >-
         request.resource.resource == 'mysqlfleets'
@@ -4159,10 +4159,10 @@ spec:
           (oldObject == null || !has(oldObject.spec.hooks) || object.spec.hooks != oldObject.spec.hooks)
   validations:
     - expression: authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
-      message: "hooks run as Jobs: to write them you need the right to create Jobs in this namespace"
+      message: "hooks run as Jobs, so adding or changing one requires permission to create Jobs in this namespace"
       reason: Forbidden
     - expression: "false"
-      message: "hooks run as Jobs, and this operator may create none: install its chart with jobs.enabled=true first"
+      message: "hooks run as Jobs, but the operator has no permission to create Jobs; upgrade the chart with jobs.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -4191,7 +4191,7 @@ spec:
       expression: request.resource.resource == 'mysqlfleets'
     - name: new
       expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
-    # A cluster that is handed to a fleet gets that fleet's addresses, so all its references count as new.
+    # A cluster that a fleet adopts gets that fleet's addresses, so all its references count as new.
     - name: old
       expression: >-
         oldObject == null ||
@@ -4285,99 +4285,99 @@ spec:
     - expression: >-
         size(variables.references0) == 0 || authorizer.group('').resource(variables.references0[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references0[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references0[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references0[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references1) == 0 || authorizer.group('').resource(variables.references1[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references1[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references1[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references1[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references2) == 0 || authorizer.group('').resource(variables.references2[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references2[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references2[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references2[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references3) == 0 || authorizer.group('').resource(variables.references3[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references3[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references3[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references3[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references4) == 0 || authorizer.group('').resource(variables.references4[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references4[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references4[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references4[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references5) == 0 || authorizer.group('').resource(variables.references5[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references5[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references5[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references5[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references6) == 0 || authorizer.group('').resource(variables.references6[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references6[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references6[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references6[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references7) == 0 || authorizer.group('').resource(variables.references7[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references7[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references7[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references7[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references8) == 0 || authorizer.group('').resource(variables.references8[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references8[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references8[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references8[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references9) == 0 || authorizer.group('').resource(variables.references9[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references9[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references9[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references9[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references10) == 0 || authorizer.group('').resource(variables.references10[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references10[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references10[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references10[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         size(variables.references11) == 0 || authorizer.group('').resource(variables.references11[0].split('/', 2)[0])
         .namespace(request.namespace).name(variables.references11[0].split('/', 2)[1]).check('get').allowed()
-      messageExpression: "'Baton would use ' + variables.references11[0] + ' on your behalf: this change needs your own right to get it'"
-      message: this change needs your own right to get every object that it names
+      messageExpression: "'Baton would use ' + variables.references11[0] + ' on your behalf: this change requires that you have permission to get it'"
+      message: this change requires permission to get every object that it references
       reason: Forbidden
     - expression: >-
         !variables.references12.exists(r, r.startsWith('secrets/')) ||
         authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
-      message: "this change names more than 12 objects: make it in several steps, or with the right to get all secrets of the namespace"
+      message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all secrets in the namespace"
       reason: Forbidden
     - expression: >-
         !variables.references12.exists(r, r.startsWith('configmaps/')) ||
         authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
-      message: "this change names more than 12 objects: make it in several steps, or with the right to get all configmaps of the namespace"
+      message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all configmaps in the namespace"
       reason: Forbidden
     - expression: >-
         !variables.references12.exists(r, r.startsWith('serviceaccounts/')) ||
         authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('get').allowed()
-      message: "this change names more than 12 objects: make it in several steps, or with the right to get all serviceaccounts of the namespace"
+      message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all serviceaccounts in the namespace"
       reason: Forbidden
     - expression: >-
         !variables.references12.exists(r, r.startsWith('persistentvolumeclaims/')) ||
         authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('get').allowed()
-      message: "this change names more than 12 objects: make it in several steps, or with the right to get all persistentvolumeclaims of the namespace"
+      message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all persistentvolumeclaims in the namespace"
       reason: Forbidden
     - expression: >-
         !variables.export.?volumeClaimName.hasValue() ||
         authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
-      message: "a Job mounts failover.export.volumeClaimName: to set it you need the right to create Jobs in this namespace"
+      message: "a Job mounts failover.export.volumeClaimName, so setting it requires permission to create Jobs in this namespace"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -17,7 +17,7 @@ spec:
       app.kubernetes.io/instance: baton
   policyTypes: [Ingress]
   ingress:
-    # The kubelet, and proxies that ask who the primary is.
+    # For kubelet probes, and for load balancers that check which server is the primary.
     - ports:
         - port: health
     - ports:
@@ -71,19 +71,19 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlswitchovers, mysqloperations]
     verbs: [get, list, watch]
-  # A primary whose pod is being deleted hands over, where its label asks for that; and what orchestrator's API is asked for.
+  # For requests through the orchestrator API and the web UI, and for the switchover before a labeled primary pod is deleted.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [create]
-  # What people register of clusters by that API.
+  # Stores the downtimes, promotion rules and tags that users set through the orchestrator API.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlregistrations]
     verbs: [get, list, watch, create, update]
-  # The web page shows the checks of a switchover first, and removes that dry run; and old ones go.
+  # Deletes old requests, and the dry runs that the web UI creates to show a switchover's checks.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [delete]
-  # What people decide on the web page: pauses, maintenance, acknowledgements.
+  # For pauses, maintenance and acknowledgments that users request in the web UI.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers]
     verbs: [patch]
@@ -124,19 +124,19 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlswitchovers, mysqloperations]
     verbs: [get, list, watch]
-  # A primary whose pod is being deleted hands over, where its label asks for that; and what orchestrator's API is asked for.
+  # For requests through the orchestrator API and the web UI, and for the switchover before a labeled primary pod is deleted.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [create]
-  # What people register of clusters by that API.
+  # Stores the downtimes, promotion rules and tags that users set through the orchestrator API.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlregistrations]
     verbs: [get, list, watch, create, update]
-  # The web page shows the checks of a switchover first, and removes that dry run; and old ones go.
+  # Deletes old requests, and the dry runs that the web UI creates to show a switchover's checks.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlswitchovers, mysqloperations]
     verbs: [delete]
-  # What people decide on the web page: pauses, maintenance, acknowledgements.
+  # For pauses, maintenance and acknowledgments that users request in the web UI.
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers]
     verbs: [patch]
@@ -174,16 +174,16 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # list too: the API server asks for it where a watch on one name begins with a list.
+  # list is required because the watch on the Lease starts with a list request.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: ["baton"]
     verbs: [get, list, watch, update]
-  # The switch for all clusters; a name cannot be given for what does not exist yet here either.
+  # The ConfigMap that pauses all clusters. RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
@@ -290,7 +290,7 @@ metadata:
     prometheus.io/path: /metrics
 spec:
   clusterIP: None
-  # Also of a replica that is not ready: that is when they are wanted.
+  # Includes unready replicas, whose metrics are needed to diagnose them.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: baton
@@ -321,7 +321,7 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
-      # A warm one is always there.
+      # Keeps a ready replica available to take over during a rollout.
       maxUnavailable: 0
       maxSurge: 1
   template:
@@ -409,7 +409,7 @@ spec:
               containerPort: 3000
           lifecycle:
             preStop:
-              # Until every node has taken the pod out of its Services, requests still arrive.
+              # Requests keep arriving until every node has removed the pod from its Service endpoints.
               sleep:
                 seconds: 3
           livenessProbe:
@@ -438,7 +438,7 @@ spec:
               cpu: 100m
               memory: 64Mi
           volumeMounts:
-            # Certificates for MySQL are handed to the driver as files; they live in memory only.
+            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
             - name: tmp
               mountPath: /tmp
             - name: api-users
