@@ -105,8 +105,8 @@ fn fleet_requires_clusters_with_identical_settings() {
     let alike = import(&file("verified.json"), &["shop=10.0.0.1", "Pay_EU=10.0.1.1,10.0.1.2"]);
     insta::assert_snapshot!(told(&alike.unwrap()));
     for (text, reason) in [
-        (r#"{ "RecoverMasterClusterFilters": ["alias=a"] }"#, "failover of b is another"),
-        (r#"{ "DataCenterPattern": "[.](.*)" }"#, "no zone"),
+        (r#"{ "RecoverMasterClusterFilters": ["alias=a"] }"#, "spec.failover of b differs from the first cluster's"),
+        (r#"{ "DataCenterPattern": "[.](.*)" }"#, "assign zones, regions or labels, which a fleet's seeds cannot hold"),
     ] {
         let Refused(problems) = import(text, &["a=db-1.fra", "b=db-2.fra"]).unwrap_err();
         assert!(problems[0].contains(reason), "{problems:?}");
@@ -142,7 +142,7 @@ fn reload_applies_only_settings_shared_by_all_clusters() {
     for setting in
         ["MySQLTopologyPassword", "PreFailoverProcesses", "DiscoveryIgnoreReplicaHostnameFilters", "RaftEnabled"]
     {
-        assert!(report.contains(&format!("not taken over: {setting}: ")), "{setting}: {report}");
+        assert!(report.contains(&format!("not applied: {setting}: ")), "{setting}: {report}");
     }
     assert!(!report.contains("only-for-orchestrator") && !report.contains("secret-of"), "{report}");
     assert_eq!(orchestrator::reload::read("{}"), Ok((json!({}), String::new())), "what was taken over goes");
@@ -208,11 +208,11 @@ fn values_beyond_schema_limits_are_omitted_and_reported() {
     });
     let text = told(&orchestrator::import(&text.to_string(), &named(), &with_hooks(false)).unwrap());
     for wanted in [
-        "left out pre-failover-1: it is longer",
-        "left out pre-failover-2: it has a here-document",
-        "left out post-failover-33: a cluster has 32 hooks",
-        "there are 64 rules at most",
-        "left out: it is longer than 4096 characters",
+        "omitted pre-failover-1: the command is longer",
+        "omitted pre-failover-2: placeholders in or after a here-document",
+        "omitted post-failover-33: a cluster is limited to 32 hooks",
+        "the field is limited to 64 patterns",
+        "omitted: the query is longer than 4096 characters",
         "blockPeriod: 87600h",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
@@ -226,7 +226,7 @@ fn failover_stays_off_if_an_aborting_hook_is_omitted() {
         let options =
             Options { hook_image: image.then(|| "scripts:1".to_owned()), automatic: true, ..Options::default() };
         let text = told(&orchestrator::import(&text, &named(), &options).unwrap());
-        let watched = text.contains("Baton only watches, in spite of --automatic");
+        let watched = text.contains("failover.mode is DetectOnly despite --automatic");
         assert_eq!(text.contains("\n    mode: Automatic"), !watched, "{text}");
         !watched
     };

@@ -112,7 +112,7 @@ impl Operator {
 fn first_signal_shuts_down_gracefully() {
     let mut operator = Operator::start(1, "json");
     operator.terminate();
-    let line = operator.line("stopping");
+    let line = operator.line("shutting down gracefully");
     assert!(line.starts_with('{'), "{line}");
     assert_eq!(operator.end().code(), Some(0));
 }
@@ -126,7 +126,7 @@ fn second_signal_exits_immediately() {
     // Once later requests have been answered, the server has read the incomplete one.
     (0..5).for_each(|_| operator.ask());
     operator.terminate();
-    let line = operator.line("stopping");
+    let line = operator.line("shutting down gracefully");
     assert!(!line.starts_with('{'), "{line}");
     operator.terminate();
     assert_eq!(operator.end().code(), Some(143));

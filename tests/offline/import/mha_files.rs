@@ -59,7 +59,7 @@ fn passwords_are_read_as_mha_reads_them() {
     let import = |text: &str| mha::import(text, None, "app1", &options).unwrap();
     let imported = import(&sample("mha-password-semicolon.cnf"));
     assert_eq!(secret_key(&imported, "password"), "ab ;cd");
-    assert!(imported.report.next[0].starts_with("line 3: what looks like a comment is part of password"));
+    assert!(imported.report.next[0].starts_with("line 3: the text after # or ; is part of password"));
     for (written, wanted) in
         [("ab ; cd", "ab"), ("ab\t;\tcd", "ab"), ("a#b # c", "a#b # c"), ("\"a=b\" ", "a=b"), ("ab'", "ab")]
     {

@@ -31,7 +31,7 @@ fn comments_and_trailing_text_do_not_change_the_result() {
 fn stray_spaces_are_trimmed_from_the_user_and_reported_in_a_pattern() {
     let imported = recovered(json!({ "MySQLTopologyUser": " dba ", "PromotionIgnoreHostnameFilters": ["^backup "] }));
     assert_eq!(secret_key(&imported, "username"), "dba");
-    assert!(told(&imported).contains(r#""^backup " has white space"#));
+    assert!(told(&imported).contains(r#""^backup " contains white space"#));
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_setting_that_is_given_twice_is_reported() {
 fn passwords_in_commands_are_not_printed() {
     let text = told(&shop("orc-passwords-in-hooks.json"));
     assert!(!text.contains("CanaryPw"), "{text}");
-    assert_eq!(text.matches("it seems to have a password").count(), 9, "{text}");
+    assert_eq!(text.matches("the command seems to contain a password").count(), 9, "{text}");
     let plain =
         from_orchestrator(&sample("orc-passwords-in-hooks.json").replace("CanaryPw", "plain"), Some("shop=db-1"));
     assert!(spec(&plain.unwrap()).hooks.is_empty(), "they are recognised by their place, not only by their look");
@@ -59,11 +59,11 @@ fn passwords_in_commands_are_not_printed() {
 fn an_aborting_hook_that_cannot_write_its_log_keeps_failover_off() {
     let imported = shop("orc-prefailover-writes-var-log.json");
     assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly);
-    assert!(told(&imported).contains("it writes to /var/log/failover.log"));
+    assert!(told(&imported).contains("the command writes to /var/log/failover.log"));
     let harmless =
         recovered(json!({ "PreFailoverProcesses": ["date >> /tmp/a"], "PostFailoverProcesses": ["date > /a"] }));
     assert_eq!(spec(&harmless).failover.mode, Mode::Automatic);
-    assert!(told(&harmless).contains("post-failover-1 is likely to fail: it writes to /a"));
+    assert!(told(&harmless).contains("post-failover-1 is likely to fail: the command writes to /a"));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn never_promote_patterns_become_rules() {
         assert_eq!((rule.matches.host_pattern.as_deref(), rule.rule), (Some(pattern), PromotionRule::MustNot));
         assert_eq!(spec(imported).failover.mode, mode);
     }
-    assert!(told(&upper).contains("it matches a server of shop: DetectOnly"));
+    assert!(told(&upper).contains("a filter matches a server of shop, so the mode is DetectOnly"));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn failover_stays_off_if_a_safeguard_is_left_out() {
     ] {
         let imported = recovered(json!({ setting: value }));
         assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly, "{setting}");
-        assert!(told(&imported).contains(&format!("in spite of --automatic: {setting} ")), "{setting}");
+        assert!(told(&imported).contains(&format!("despite --automatic, because {setting} ")), "{setting}");
     }
 }
 
@@ -102,14 +102,14 @@ fn the_report_explains_aliases_that_do_not_work() {
     let imported = from_orchestrator(&sample("orc-alias-filter.json"), None).unwrap();
     let text = told(&imported);
     assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly);
-    assert!(text.contains("no filter matches the name") && text.contains("give --cluster ALIAS=HOST:PORT"), "{text}");
+    assert!(text.contains("no filter matches the name") && text.contains("pass --cluster ALIAS=HOST:PORT"), "{text}");
     let refusal = from_orchestrator(&sample("orc-alias-with-space.json"), None).unwrap_err().to_string();
-    assert!(refusal.starts_with(r#""shop main" cannot be the name of a cluster: use at most 52 letters"#), "{refusal}");
+    assert!(refusal.starts_with(r#"invalid cluster name "shop main": use at most 52 letters"#), "{refusal}");
 }
 
 #[test]
 fn the_report_asks_for_a_replication_account() {
-    assert!(told(&recovered(json!({}))).contains("the Secret shop-baton-mysql has replication-username"));
+    assert!(told(&recovered(json!({}))).contains("Secret shop-baton-mysql has replication-username"));
 }
 
 #[test]

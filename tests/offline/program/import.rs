@@ -39,14 +39,18 @@ fn manifests_go_to_stdout_and_the_report_to_stderr_or_a_file() {
 #[test]
 fn failed_import_prints_reasons_and_no_manifests() {
     for (arguments, text, reason) in [
-        (["orchestrator", "-"].as_slice(), FILE, "error: the file names no cluster: give --cluster"),
+        (["orchestrator", "-"].as_slice(), FILE, "error: the configuration file defines no cluster; pass --cluster"),
         (
             &["orchestrator", "-", "--cluster", "a=b"],
             r#"{ "RaftEnabled": true }"#,
             "error: RaftDataDir must be defined",
         ),
         (&["orchestrator", "/nowhere"], "", "error: /nowhere: "),
-        (&["mha", "-"], "[server1]\nhostname=db-1\n", "error: standard input has no name: give --name"),
+        (
+            &["mha", "-"],
+            "[server1]\nhostname=db-1\n",
+            "error: --name is required when the configuration is read from standard input",
+        ),
     ] {
         let (code, manifests, said) = import(arguments, text);
         assert_eq!((code, manifests.as_str()), (Some(1), ""), "{said}");

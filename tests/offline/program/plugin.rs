@@ -47,12 +47,12 @@ fn wrong_usage_and_failure_have_their_exit_codes() {
         (&["maintenance", "shop", "db-1", "--for", "2h"], 2, "--reason"),
         (&["maintenance", "shop", "db-1", "--end", "--for", "2h", "--reason", "x"], 2, "cannot be used with"),
         (&["failover", "shop"], 2, "--reason"),
-        (&["switchover", "shop", "--timeout", "soon"], 2, "not a duration like"),
-        (&["status", "--context", "nowhere"], 1, "cannot use the kubeconfig"),
-        (&["status", "--kubeconfig", "/nowhere"], 1, "cannot use the kubeconfig"),
-        (&["status"], 1, "error: cannot list the resources"),
-        (&["status", "-A"], 1, "error: cannot list the MysqlClusters"),
-        (&["explain", "shop", "-n", "prod"], 1, "error: cannot read the resource"),
+        (&["switchover", "shop", "--timeout", "soon"], 2, r#"invalid duration "soon"; use the units"#),
+        (&["status", "--context", "nowhere"], 1, "failed to load the kubeconfig"),
+        (&["status", "--kubeconfig", "/nowhere"], 1, "failed to load the kubeconfig"),
+        (&["status"], 1, "error: failed to list the resources"),
+        (&["status", "-A"], 1, "error: failed to list the MysqlClusters"),
+        (&["explain", "shop", "-n", "prod"], 1, "error: failed to read the resource"),
     ] {
         let (code, said) = run("kubectl-baton", args);
         assert!(code == wanted && said.contains(hint), "{args:?}: {code} {said}");
