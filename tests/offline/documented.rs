@@ -35,7 +35,7 @@ fn every_metric_is_explained() {
 
 #[test]
 fn every_reason_of_a_condition_is_explained() {
-    let answers = captures(r#"(?s)ConditionValue::new\([^"]*"([A-Z]\w+)""#, &["crates/baton-engine/src/view.rs"]);
+    let conditions = captures(r#"(?s)ConditionValue::new\([^"]*"([A-Z]\w+)""#, &["crates/baton-engine/src/view.rs"]);
     let failures = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/model/observation/failure.rs"]);
     let readiness = captures(r#"Readiness::no\(\s*"([A-Z]\w+)""#, &["crates/baton-core/src/report/readiness.rs"]);
     let categories = captures(
@@ -48,7 +48,7 @@ fn every_reason_of_a_condition_is_explained() {
         ],
     );
     let typed = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/report/reason.rs"]);
-    for words in [&answers, &failures, &readiness, &categories, &typed] {
+    for words in [&conditions, &failures, &readiness, &categories, &typed] {
         assert!(words.len() > 2, "{words:?}");
         assert_eq!(missing(words, "docs/conditions.md"), Vec::<String>::new());
     }

@@ -67,9 +67,9 @@ fn starter_manifests_are_accepted() {
     }
     let pods = manifest("pods.yaml");
     let [cluster, budget] = &pods[..] else { panic!("a cluster and a budget") };
-    assert_eq!(cluster["spec"]["podSelector"], budget["spec"]["selector"], "both are about the same pods");
+    assert_eq!(cluster["spec"]["podSelector"], budget["spec"]["selector"], "both must select the same pods");
     let read: PodDisruptionBudget = serde_json::from_value(budget.clone()).unwrap();
-    assert_eq!(serde_json::to_value(read).unwrap(), *budget, "Kubernetes knows every field");
+    assert_eq!(serde_json::to_value(read).unwrap(), *budget, "the PodDisruptionBudget has an unknown field");
 }
 
 /// Collects the field names and enum values that YAML 1.1 reads as a boolean or as null.

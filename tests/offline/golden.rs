@@ -47,7 +47,7 @@ fn generated_resources_are_current() {
         let found = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(
             found == text,
-            "{name} is not what is generated: BATON_BLESS=1 cargo test --features testing --test offline golden::"
+            "{name} is out of date; run BATON_BLESS=1 cargo test --features testing --test offline golden::"
         );
     }
     assert_eq!(strays(root), Vec::<String>::new(), "not generated");
@@ -105,10 +105,10 @@ fn every_analysis_has_its_runbook_in_the_order_of_urgency() {
         for part in ["**Users see**: ", "\n**Baton**: ", &format!("\n**You**: {}", code.row().advice)] {
             assert!(runbook.contains(part), "{} lacks {part}", code.name());
         }
-        assert!(commands(&page, runbook), "{}: what is a person to type?", code.name());
+        assert!(commands(&page, runbook), "{}: the runbook has no command", code.name());
         rest = after;
     }
-    assert_eq!(page.matches("\n## ").count(), Code::ALL.len(), "entries of no code");
+    assert_eq!(page.matches("\n## ").count(), Code::ALL.len(), "the page has an entry for an unknown code");
 }
 
 #[test]
@@ -120,9 +120,13 @@ fn every_other_alert_has_its_runbook() {
         let (_, after) = page.split_once(&entry).unwrap_or_else(|| panic!("docs/alerts.md lacks:{entry}"));
         let runbook = after.split("\n## ").next().unwrap();
         assert!(runbook.contains(&format!("\n**You**: {}", alert.advice)), "{}: {}", alert.name, alert.advice);
-        assert!(commands(&page, runbook), "{}: what is a person to type?", alert.name);
+        assert!(commands(&page, runbook), "{}: the runbook has no command", alert.name);
     }
-    assert_eq!(page.matches("\n## Baton").count(), OPERATOR.len() + CLUSTERS.len(), "entries of no alert");
+    assert_eq!(
+        page.matches("\n## Baton").count(),
+        OPERATOR.len() + CLUSTERS.len(),
+        "the page has an entry for an unknown alert"
+    );
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn with_hooks(automatic: bool) -> Options {
 }
 
 /// Returns the report and manifests as the user sees them, and asserts that the manifests pass CRD validation.
-fn told(imported: &Imported) -> String {
+fn rendered(imported: &Imported) -> String {
     let (values, yaml) = (manifest::values(&imported.objects).unwrap(), manifest::yaml(&imported.objects).unwrap());
     let read = yaml.split("---\n").skip(1).map(|text| serde_saphyr::from_str::<Value>(text).unwrap());
     assert_eq!(read.collect::<Vec<_>>(), values);
@@ -61,7 +61,7 @@ fn accepted(object: &Object, value: Value) {
         Object::Cluster(whole) => {
             assert_eq!(crate::schema::broken(&value, None), Vec::<String>::new(), "{value:#}");
             let read: MysqlCluster = serde_json::from_value(value).unwrap();
-            assert_eq!(read.spec, whole.spec, "what is left out is what is filled in");
+            assert_eq!(read.spec, whole.spec, "omitted fields must equal their defaults");
         }
         Object::Fleet(whole) => {
             assert_eq!(crate::schema::broken(&value, None), Vec::<String>::new(), "{value:#}");
@@ -78,7 +78,7 @@ fn accepted(object: &Object, value: Value) {
 #[test]
 fn orchestrator_production_file_imports_as_detect_only() {
     let imported = orchestrator::import(&file("production.json"), &named(), &Options::default()).unwrap();
-    let text = told(&imported);
+    let text = rendered(&imported);
     assert!(!text.contains("only-for-orchestrator") && !text.contains("secret-of"), "{text}");
     insta::assert_snapshot!(text);
 }
@@ -86,13 +86,13 @@ fn orchestrator_production_file_imports_as_detect_only() {
 #[test]
 fn orchestrator_production_file_imports_as_automatic_with_hooks() {
     let imported = orchestrator::import(&file("production.json"), &named(), &with_hooks(true)).unwrap();
-    insta::assert_snapshot!(told(&imported));
+    insta::assert_snapshot!(rendered(&imported));
 }
 
 #[test]
 fn seeds_become_clusters() {
     let imported = orchestrator::import(&file("minimal.json"), &Clusters::default(), &Options::default()).unwrap();
-    insta::assert_snapshot!(told(&imported));
+    insta::assert_snapshot!(rendered(&imported));
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn fleet_requires_clusters_with_identical_settings() {
         orchestrator::import(text, &Clusters { named, fleet: Some("all".to_owned()) }, &options)
     };
     let alike = import(&file("verified.json"), &["shop=10.0.0.1", "Pay_EU=10.0.1.1,10.0.1.2"]);
-    insta::assert_snapshot!(told(&alike.unwrap()));
+    insta::assert_snapshot!(rendered(&alike.unwrap()));
     for (text, reason) in [
         (r#"{ "RecoverMasterClusterFilters": ["alias=a"] }"#, "spec.failover of b differs from the first cluster's"),
         (r#"{ "DataCenterPattern": "[.](.*)" }"#, "assign zones, regions or labels, which a fleet's seeds cannot hold"),
@@ -145,16 +145,20 @@ fn reload_applies_only_settings_shared_by_all_clusters() {
         assert!(report.contains(&format!("not applied: {setting}: ")), "{setting}: {report}");
     }
     assert!(!report.contains("only-for-orchestrator") && !report.contains("secret-of"), "{report}");
-    assert_eq!(orchestrator::reload::read("{}"), Ok((json!({}), String::new())), "what was taken over goes");
+    assert_eq!(
+        orchestrator::reload::read("{}"),
+        Ok((json!({}), String::new())),
+        "an empty file must clear previously applied settings"
+    );
 }
 
 #[test]
 fn passwords_are_written_on_request() {
     let options = Options { passwords: true, ..with_hooks(false) };
-    let text = told(&orchestrator::import(&file("production.json"), &named(), &options).unwrap());
+    let text = rendered(&orchestrator::import(&file("production.json"), &named(), &options).unwrap());
     assert!(text.contains("password: only-for-orchestrator") && text.contains("access_token=d2f0"), "{text}");
     assert!(!text.contains("secret-of"), "{text}");
-    let text = told(&mha::import(&file("app1.cnf"), None, "app1", &options).unwrap());
+    let text = rendered(&mha::import(&file("app1.cnf"), None, "app1", &options).unwrap());
     assert!(text.contains("replication-password: only-for-replicas"), "{text}");
 }
 
@@ -162,7 +166,7 @@ fn passwords_are_written_on_request() {
 fn mha_file_imports_as_detect_only() {
     let global = file("masterha_default.cnf");
     let imported = mha::import(&file("app1.cnf"), Some(&global), "app1", &Options::default()).unwrap();
-    let text = told(&imported);
+    let text = rendered(&imported);
     assert!(!text.contains("only-for"), "{text}");
     insta::assert_snapshot!(text);
 }
@@ -170,7 +174,7 @@ fn mha_file_imports_as_detect_only() {
 #[test]
 fn mha_file_imports_as_automatic_with_scripts() {
     let imported = mha::import(&file("app1.cnf"), None, "App_1", &with_hooks(true)).unwrap();
-    insta::assert_snapshot!(told(&imported));
+    insta::assert_snapshot!(rendered(&imported));
 }
 
 #[test]
@@ -206,7 +210,7 @@ fn values_beyond_schema_limits_are_omitted_and_reported() {
         "PreFailoverProcesses": [long, "cat <<END\n{failedHost}\nEND"],
         "PostFailoverProcesses": commands,
     });
-    let text = told(&orchestrator::import(&text.to_string(), &named(), &with_hooks(false)).unwrap());
+    let text = rendered(&orchestrator::import(&text.to_string(), &named(), &with_hooks(false)).unwrap());
     for wanted in [
         "omitted pre-failover-1: the command is longer",
         "omitted pre-failover-2: placeholders in or after a here-document",
@@ -225,19 +229,22 @@ fn failover_stays_off_if_an_aborting_hook_is_omitted() {
         let text = format!(r#"{{ "RecoverMasterClusterFilters": ["*"], {text} }}"#);
         let options =
             Options { hook_image: image.then(|| "scripts:1".to_owned()), automatic: true, ..Options::default() };
-        let text = told(&orchestrator::import(&text, &named(), &options).unwrap());
-        let watched = text.contains("failover.mode is DetectOnly despite --automatic");
-        assert_eq!(text.contains("\n    mode: Automatic"), !watched, "{text}");
-        !watched
+        let text = rendered(&orchestrator::import(&text, &named(), &options).unwrap());
+        let detect_only = text.contains("failover.mode is DetectOnly despite --automatic");
+        assert_eq!(text.contains("\n    mode: Automatic"), !detect_only, "{text}");
+        !detect_only
     };
     let [ask, secret] = ["/scripts/ask", "/scripts/ask --password top"]
         .map(|command| format!(r#""PreFailoverProcesses": ["{command}"]"#));
     assert!(automatic(&ask, true));
     assert!(!automatic(&ask, false) && !automatic(&secret, true));
-    assert!(automatic(r#""PostFailoverProcesses": ["/scripts/tell"]"#, false), "it refuses nothing");
+    assert!(
+        automatic(r#""PostFailoverProcesses": ["/scripts/tell"]"#, false),
+        "a PostFailover hook cannot abort a failover"
+    );
     let options = Options { automatic: true, ..Options::default() };
-    let text = told(&mha::import(&file("app1.cnf"), None, "app1", &options).unwrap());
-    assert!(text.contains("\n    mode: DetectOnly"), "the old primary would not be switched off: {text}");
+    let text = rendered(&mha::import(&file("app1.cnf"), None, "app1", &options).unwrap());
+    assert!(text.contains("\n    mode: DetectOnly"), "shutdown_script was omitted, so failover must stay off: {text}");
 }
 
 /// Runs each command twice, once with values pasted in as orchestrator does and once with variables. The output must be
@@ -273,7 +280,7 @@ fn rewritten_commands_behave_like_commands_with_pasted_values() {
 }
 
 /// Returns the other settings that `setting` needs in order to have an effect.
-fn beside(setting: &str) -> Value {
+fn prerequisites(setting: &str) -> Value {
     match setting {
         "MySQLTopologySSLSkipVerify" => json!({ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLCAFile": "/ca" }),
         "MySQLTopologySSLCAFile" => json!({ "MySQLTopologyUseMutualTLS": true }),
@@ -308,7 +315,7 @@ fn every_setting_that_becomes_a_field_changes_it() {
     for group in orchestrator::settings::all() {
         let Becomes::Field(path, _) = group.becomes else { continue };
         for (name, kind) in group.settings.iter().filter(|(name, _)| !without.contains(name)) {
-            let mut file = beside(name);
+            let mut file = prerequisites(name);
             let before = field(&file, path);
             file[*name] = match kind {
                 Kind::Flag => json!(true),
@@ -334,7 +341,7 @@ fn current(path: &str, text: &str) {
     let found = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         found == text,
-        "{} is not what is generated: BATON_BLESS=1 cargo test --features testing --test offline import::",
+        "{} is out of date; run BATON_BLESS=1 cargo test --features testing --test offline import::",
         path.display()
     );
 }

@@ -61,7 +61,12 @@ impl Operator {
         let mut operator = Self { child, log, health, _folder: folder };
         let started = Instant::now();
         while operator.connect().is_none() {
-            assert!(started.elapsed() < DEADLINE, "listens on {}: {:?}", operator.health, operator.child.try_wait());
+            assert!(
+                started.elapsed() < DEADLINE,
+                "not listening on {}: {:?}",
+                operator.health,
+                operator.child.try_wait()
+            );
             sleep(Duration::from_millis(20));
         }
         operator
@@ -72,12 +77,12 @@ impl Operator {
     }
 
     /// Sends a complete health request and checks the response.
-    fn ask(&self) {
+    fn check_health(&self) {
         let mut stream = self.connect().unwrap();
         stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        assert!(answer.ends_with("ok\n"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.ends_with("ok\n"), "{response}");
     }
 
     fn terminate(&self) {
@@ -102,7 +107,7 @@ impl Operator {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status;
             }
-            assert!(started.elapsed() < DEADLINE, "it ends");
+            assert!(started.elapsed() < DEADLINE, "the operator did not exit");
             sleep(Duration::from_millis(20));
         }
     }
@@ -124,7 +129,7 @@ fn second_signal_exits_immediately() {
     let mut begun = operator.connect().unwrap();
     begun.write_all(b"GET /healthz HTTP/1.1\r\n").unwrap();
     // Once later requests have been answered, the server has read the incomplete one.
-    (0..5).for_each(|_| operator.ask());
+    (0..5).for_each(|_| operator.check_health());
     operator.terminate();
     let line = operator.line("shutting down gracefully");
     assert!(!line.starts_with('{'), "{line}");
@@ -140,8 +145,8 @@ fn invalid_option_values_are_refused_with_a_hint() {
         ("--log-level", "loud=very=much", "is not a log level"),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_baton")).args(["operator", option, value]).output().unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains(hint), "{option} {value}: {said}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains(hint), "{option} {value}: {stderr}");
     }
 }

@@ -46,9 +46,10 @@ fn commands_are_understood() {
     for (page, block) in blocks(&["sh", "console", "text"]) {
         for words in block.lines().filter_map(command) {
             count += 1;
-            let said = Cli::try_parse_from(&words).err();
-            let said = said.filter(|error| !matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion));
-            assert!(said.is_none(), "{page}: {}\n{}", words.join(" "), said.unwrap());
+            let error = Cli::try_parse_from(&words).err();
+            let error =
+                error.filter(|error| !matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion));
+            assert!(error.is_none(), "{page}: {}\n{}", words.join(" "), error.unwrap());
         }
     }
     assert!(count > 10, "{count}");

@@ -16,7 +16,7 @@ fn words(value: &Value) -> Vec<&str> {
 }
 
 /// Returns the permissions that the roles in a manifest file grant.
-fn given(file: &str) -> Rights {
+fn granted(file: &str) -> Rights {
     let mut rights = Rights::new();
     let text = read(file);
     let roles = text.split("\n---\n").filter(|text| Regex::new("(?m)^kind: (Cluster)?Role$").unwrap().is_match(text));
@@ -39,7 +39,7 @@ fn given(file: &str) -> Rights {
 
 /// Returns the documented permissions. `counts` selects rows by their last column, which names the option that enables
 /// the permission.
-fn told(counts: impl Fn(&str) -> bool) -> Rights {
+fn documented(counts: impl Fn(&str) -> bool) -> Rights {
     let page = read("docs/security.md");
     let mut rights = Rights::new();
     for section in page.split("\n### ").skip(1) {
@@ -54,7 +54,10 @@ fn told(counts: impl Fn(&str) -> bool) -> Rights {
             let all = rights.entry(role.clone()).or_default();
             for resource in resources.split(", ") {
                 for verb in verbs.split(", ") {
-                    assert!(all.insert((resource.replace('`', ""), verb.to_owned())), "told twice: {verb} {resource}");
+                    assert!(
+                        all.insert((resource.replace('`', ""), verb.to_owned())),
+                        "listed twice: {verb} {resource}"
+                    );
                 }
             }
         }
@@ -64,10 +67,14 @@ fn told(counts: impl Fn(&str) -> bool) -> Rights {
 
 #[test]
 fn every_right_of_the_chart_is_explained() {
-    assert_eq!(told(|_| true), given("tests/chart/everything.yaml"), "left: docs/security.md, right: the chart");
     assert_eq!(
-        told(str::is_empty),
-        given("manifests/baton.yaml"),
+        documented(|_| true),
+        granted("tests/chart/everything.yaml"),
+        "left: docs/security.md, right: the chart"
+    );
+    assert_eq!(
+        documented(str::is_empty),
+        granted("manifests/baton.yaml"),
         "left: docs/security.md, right: the chart's defaults"
     );
 }

@@ -20,7 +20,10 @@ fn servers() -> Vec<String> {
 fn tested() -> Vec<String> {
     assert!(read(".ci/run").contains("exec make test\n"), "every change runs make test");
     let programs = found("dev/test/stages.sh", r"for name in ([^;]+); do dev/debian/fetch\.sh");
-    assert_eq!(programs, "knotd named haproxy haproxy-3 mysqlrouter", "name what else is tested on the page, and here");
+    assert_eq!(
+        programs, "knotd named haproxy haproxy-3 mysqlrouter",
+        "add the new program to docs/versions.md and to this test"
+    );
     let module = |file: &str, name: &str| found(file, &format!(r"(?m)^\s*{name} v(\d+\.\d+)\."));
     let package = |name: &str| found("dev/debian/fetch.sh", &format!(r"'{name}=(\d+\.\d+)\.\*'"));
     let conda = |name: &str| found("dev/conda/fetch.sh", &format!(r"'{name}=(\d+\.\d+)\.\d+'"));
@@ -52,10 +55,10 @@ fn what_is_said_to_be_tested_is_tested() {
     let page = read("docs/versions.md");
     let table = page.split("\n## ").find(|section| section.starts_with("Tested with\n")).unwrap();
     let rows: Vec<_> = table.lines().filter(|line| line.starts_with("| ")).skip(2).collect();
-    let told: Vec<_> = rows.iter().map(|row| format!("{} |", row.rsplitn(3, " |").last().unwrap())).collect();
-    assert_eq!(told, tested(), "left: docs/versions.md, right: what make test runs");
+    let documented: Vec<_> = rows.iter().map(|row| format!("{} |", row.rsplitn(3, " |").last().unwrap())).collect();
+    assert_eq!(documented, tested(), "left: docs/versions.md, right: what make test runs");
     let least = found("charts/baton/Chart.yaml", r#"kubeVersion: ">=(\d+\.\d+)\."#);
     for page in ["docs/versions.md", "docs/quick-start.md"] {
-        assert!(read(page).contains(&least), "{page} does not say that the chart asks for {least}");
+        assert!(read(page).contains(&least), "{page} does not mention that the chart requires Kubernetes {least}");
     }
 }

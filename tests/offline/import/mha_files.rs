@@ -6,8 +6,9 @@ use baton::{
 };
 
 use crate::import::{
+    rendered,
     samples::{from_mha, run, sample, secret_key, spec},
-    told, with_hooks,
+    with_hooks,
 };
 
 const CLEAN: &str =
@@ -94,7 +95,7 @@ fn a_repeated_section_is_merged_and_a_replaced_value_is_reported() {
     let servers: Vec<_> =
         spec(&imported).servers.iter().map(|server| (server.host.as_str(), server.promotion)).collect();
     assert_eq!(servers, [("192.0.2.11", Some(PromotionRule::MustNot)), ("192.0.2.13", None)]);
-    assert!(told(&imported).contains("line 11: hostname replaces an earlier value in [server2]"));
+    assert!(rendered(&imported).contains("line 11: hostname replaces an earlier value in [server2]"));
 }
 
 #[test]
@@ -155,7 +156,7 @@ fn scripts_get_the_arguments_that_mha_passes() {
     let hooks = &spec(&imported).hooks;
     assert_eq!(hooks.iter().map(|hook| run(hook, &env)).collect::<Vec<_>>(), wanted);
     assert!(!run(&hooks[3], &[("ORC_SUCCESSOR_HOST", "")]).contains("--new_"), "there is no new primary");
-    assert!(told(&imported).contains("key: password"));
+    assert!(rendered(&imported).contains("key: password"));
 }
 
 #[test]
@@ -173,7 +174,7 @@ fn each_server_is_shut_down_by_its_own_script() {
 fn failover_stays_off_without_a_script_that_could_stop_it() {
     let mode = |script: &str, options: &Options| {
         let imported = mha::import(&format!("[server default]\n{script}\n{CLEAN}"), None, "app1", options).unwrap();
-        assert!(!told(&imported).contains("CanaryPw1"));
+        assert!(!rendered(&imported).contains("CanaryPw1"));
         spec(&imported).failover.mode
     };
     let no_image = Options { automatic: true, ..Options::default() };
@@ -195,7 +196,7 @@ fn large_files_are_refused_with_the_limit_and_few_errors() {
         (0..count).map(|i| format!("[server{i}]\nhostname=db{i}.example\n")).collect::<Vec<_>>().concat()
     };
     assert_eq!(from_mha(&servers(300)).unwrap_err().0, ["the file has 300 servers; the limit for a cluster is 128"]);
-    assert!(told(&from_mha(&servers(128)).unwrap()).contains("db127.example"));
+    assert!(rendered(&from_mha(&servers(128)).unwrap()).contains("db127.example"));
 }
 
 #[test]

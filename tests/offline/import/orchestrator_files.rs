@@ -7,8 +7,8 @@ use baton::{
 use serde_json::{Map, Value, json};
 
 use crate::import::{
+    rendered,
     samples::{from_orchestrator, recovered, run, sample, secret_key, spec},
-    told,
 };
 
 fn shop(name: &str) -> Imported {
@@ -31,7 +31,7 @@ fn comments_and_trailing_text_do_not_change_the_result() {
 fn stray_spaces_are_trimmed_from_the_user_and_reported_in_a_pattern() {
     let imported = recovered(json!({ "MySQLTopologyUser": " dba ", "PromotionIgnoreHostnameFilters": ["^backup "] }));
     assert_eq!(secret_key(&imported, "username"), "dba");
-    assert!(told(&imported).contains(r#""^backup " contains white space"#));
+    assert!(rendered(&imported).contains(r#""^backup " contains white space"#));
 }
 
 #[test]
@@ -47,23 +47,23 @@ fn a_setting_that_is_given_twice_is_reported() {
 
 #[test]
 fn passwords_in_commands_are_not_printed() {
-    let text = told(&shop("orc-passwords-in-hooks.json"));
+    let text = rendered(&shop("orc-passwords-in-hooks.json"));
     assert!(!text.contains("CanaryPw"), "{text}");
     assert_eq!(text.matches("the command seems to contain a password").count(), 9, "{text}");
     let plain =
         from_orchestrator(&sample("orc-passwords-in-hooks.json").replace("CanaryPw", "plain"), Some("shop=db-1"));
-    assert!(spec(&plain.unwrap()).hooks.is_empty(), "they are recognised by their place, not only by their look");
+    assert!(spec(&plain.unwrap()).hooks.is_empty(), "passwords must be detected by position, not only by value");
 }
 
 #[test]
 fn an_aborting_hook_that_cannot_write_its_log_keeps_failover_off() {
     let imported = shop("orc-prefailover-writes-var-log.json");
     assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly);
-    assert!(told(&imported).contains("the command writes to /var/log/failover.log"));
+    assert!(rendered(&imported).contains("the command writes to /var/log/failover.log"));
     let harmless =
         recovered(json!({ "PreFailoverProcesses": ["date >> /tmp/a"], "PostFailoverProcesses": ["date > /a"] }));
     assert_eq!(spec(&harmless).failover.mode, Mode::Automatic);
-    assert!(told(&harmless).contains("post-failover-1 is likely to fail: the command writes to /a"));
+    assert!(rendered(&harmless).contains("post-failover-1 is likely to fail: the command writes to /a"));
 }
 
 #[test]
@@ -73,11 +73,11 @@ fn never_promote_patterns_become_rules() {
     for (imported, pattern, mode) in
         [(&upper, "^DB-BACKUP[0-9]", Mode::DetectOnly), (&regex, "^db-(backup|report)", Mode::Automatic)]
     {
-        let [rule] = spec(imported).promotion.rules.as_slice() else { panic!("{}", told(imported)) };
+        let [rule] = spec(imported).promotion.rules.as_slice() else { panic!("{}", rendered(imported)) };
         assert_eq!((rule.matches.host_pattern.as_deref(), rule.rule), (Some(pattern), PromotionRule::MustNot));
         assert_eq!(spec(imported).failover.mode, mode);
     }
-    assert!(told(&upper).contains("a filter matches a server of shop, so the mode is DetectOnly"));
+    assert!(rendered(&upper).contains("a filter matches a server of shop, so the mode is DetectOnly"));
 }
 
 #[test]
@@ -93,14 +93,14 @@ fn failover_stays_off_if_a_safeguard_is_left_out() {
     ] {
         let imported = recovered(json!({ setting: value }));
         assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly, "{setting}");
-        assert!(told(&imported).contains(&format!("despite --automatic, because {setting} ")), "{setting}");
+        assert!(rendered(&imported).contains(&format!("despite --automatic, because {setting} ")), "{setting}");
     }
 }
 
 #[test]
 fn the_report_explains_aliases_that_do_not_work() {
     let imported = from_orchestrator(&sample("orc-alias-filter.json"), None).unwrap();
-    let text = told(&imported);
+    let text = rendered(&imported);
     assert_eq!(spec(&imported).failover.mode, Mode::DetectOnly);
     assert!(text.contains("no filter matches the name") && text.contains("pass --cluster ALIAS=HOST:PORT"), "{text}");
     let refusal = from_orchestrator(&sample("orc-alias-with-space.json"), None).unwrap_err().to_string();
@@ -109,7 +109,7 @@ fn the_report_explains_aliases_that_do_not_work() {
 
 #[test]
 fn the_report_asks_for_a_replication_account() {
-    assert!(told(&recovered(json!({}))).contains("Secret shop-baton-mysql has replication-username"));
+    assert!(rendered(&recovered(json!({}))).contains("Secret shop-baton-mysql has replication-username"));
 }
 
 #[test]

@@ -31,8 +31,8 @@ fn manifests_go_to_stdout_and_the_report_to_stderr_or_a_file() {
     let folder = Folder::new().unwrap();
     let path = folder.path().join("report");
     let arguments = ["mha", "-", "--name", "app1", "--report", path.to_str().unwrap()];
-    let (code, manifests, said) = import(&arguments, "[server1]\nhostname=db-1\n");
-    assert_eq!((code, said.as_str()), (Some(0), ""));
+    let (code, manifests, stderr) = import(&arguments, "[server1]\nhostname=db-1\n");
+    assert_eq!((code, stderr.as_str()), (Some(0), ""));
     assert!(manifests.contains("name: app1") && fs::read_to_string(&path).unwrap().contains("hostname"));
 }
 
@@ -52,9 +52,9 @@ fn failed_import_prints_reasons_and_no_manifests() {
             "error: --name is required when the configuration is read from standard input",
         ),
     ] {
-        let (code, manifests, said) = import(arguments, text);
-        assert_eq!((code, manifests.as_str()), (Some(1), ""), "{said}");
-        assert!(said.contains(reason), "{said}");
+        let (code, manifests, stderr) = import(arguments, text);
+        assert_eq!((code, manifests.as_str()), (Some(1), ""), "{stderr}");
+        assert!(stderr.contains(reason), "{stderr}");
     }
 }
 
@@ -65,8 +65,11 @@ fn files_are_decoded_and_read_only_up_to_the_size_limit() {
     assert_eq!(code, Some(0), "{report}");
     assert!(manifests.contains("echo 切换完成") && report.contains("read as GBK (line 1)"), "{manifests}{report}");
     for kind in ["orchestrator", "mha"] {
-        let (code, _, said) = import(&[kind, "/dev/zero"], "");
-        assert_eq!((code, said.as_str()), (Some(1), "error: /dev/zero: the file is larger than the limit of 1 MiB\n"));
+        let (code, _, stderr) = import(&[kind, "/dev/zero"], "");
+        assert_eq!(
+            (code, stderr.as_str()),
+            (Some(1), "error: /dev/zero: the file is larger than the limit of 1 MiB\n")
+        );
     }
 }
 

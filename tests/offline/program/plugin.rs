@@ -54,8 +54,8 @@ fn wrong_usage_and_failure_have_their_exit_codes() {
         (&["status", "-A"], 1, "error: failed to list the MysqlClusters"),
         (&["explain", "shop", "-n", "prod"], 1, "error: failed to read the resource"),
     ] {
-        let (code, said) = run("kubectl-baton", args);
-        assert!(code == wanted && said.contains(hint), "{args:?}: {code} {said}");
+        let (code, output) = run("kubectl-baton", args);
+        assert!(code == wanted && output.contains(hint), "{args:?}: {code} {output}");
     }
 }
 
