@@ -171,7 +171,7 @@ mod tests {
             (format!("{open} --api-authentication Basic"), "--api-users"),
             (format!("{open} --api-authentication Proxy"), "--api-proxies"),
             (format!("{open} --api-authentication Proxy --api-proxies=,"), "--api-proxies"),
-            (format!("{open} --api-authentication Proxy --api-proxies=10.0.0.0/33"), "not an address"),
+            (format!("{open} --api-authentication Proxy --api-proxies=10.0.0.0/33"), "expected an IP address"),
             (format!("{open} --api-authentication Certificate --api-tls /tls"), "--api-client-ca"),
             (format!("{open} --api-authentication Certificate --api-client-ca /ca.crt"), "--api-tls"),
         ] {

@@ -296,7 +296,10 @@ mod tests {
         };
         let refuses = readiness(Event::PreFailover, Some("a shell would run it"));
         assert_eq!((refuses.ready, refuses.reason), (false, "HookRefuses"));
-        assert_eq!(refuses.message, "hook ask refuses every failover: a shell would run it");
+        assert_eq!(
+            refuses.message,
+            "the PreFailover hook ask can never run, and its failure aborts every failover: a shell would run it"
+        );
         assert!(readiness(Event::PreFailover, None).ready);
         assert!(readiness(Event::PreSwitchover, Some("a shell would run it")).ready);
     }

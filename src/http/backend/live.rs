@@ -115,7 +115,7 @@ async fn kill(
 fn write_routes(handle: &ClusterHandle) -> Vec<String> {
     let resources = handle.resources.borrow();
     let Some(desired) = &resources.desired else { return Vec::new() };
-    let service = desired.routing.iter().map(|route| format!("the Service {}", route.service));
+    let service = desired.routing.iter().map(|route| format!("Service {}", route.service));
     service.chain(desired.routes.writers()).collect()
 }
 
@@ -207,7 +207,7 @@ mod tests {
             (&json!("FailsOver"), &json!("r1:3306")),
             "{prediction}"
         );
-        assert_eq!(prediction["clients"], json!(["the Service shop", "the name shop.example"]));
+        assert_eq!(prediction["clients"], json!(["Service shop", "DNS name shop.example"]));
         let notes =
             ["the operator has no leader, so no failover starts until one is elected", "all clusters are paused"];
         assert_eq!(prediction["notes"], json!(notes));
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(request(&routes, "shop/kill/u/p").await.0, 400);
         assert_eq!(
             request(&routes, "shop/kill/u/x:3306").await,
-            (422, "x:3306 is no server of the cluster".to_owned())
+            (422, "x:3306 is not a server of this cluster".to_owned())
         );
     }
 }

@@ -160,9 +160,9 @@ mod tests {
 
         let body = ask(&api, "reload-configuration?config=a.json").await;
         let report = [
-            "taken over: RecoveryPeriodBlockSeconds: spec.failover.blockPeriod: 1m",
-            "not taken over: DiscoverySeeds: it stays as the MysqlCluster has it",
-            "not taken over: RecoverMasterClusterFilters: it stays as the MysqlCluster has it",
+            "applied: RecoveryPeriodBlockSeconds: spec.failover.blockPeriod: 1m",
+            "not applied: DiscoverySeeds: a reload does not change this setting; edit the MysqlCluster or its Secret",
+            "not applied: RecoverMasterClusterFilters: a reload does not change this setting; edit the MysqlCluster or its Secret",
         ];
         assert_eq!((&body["Code"], &body["Details"]), (&json!("OK"), &json!(report.join("\n"))));
         let mut expected = before.clone();
@@ -208,7 +208,8 @@ mod tests {
         }
         let (off, _view_sender) = operator(&server, None).await;
         let body = ask(&router(off), "reload-configuration?config=a.json").await;
-        let why = "a.json is not read: baton import orchestrator FILE makes manifests of it";
+        let why = "a.json was not applied, because the operator is not configured to read orchestrator files; \
+                   convert it with `baton import orchestrator a.json`";
         assert_eq!((&body["Code"], &body["Message"]), (&json!("ERROR"), &json!(why)));
         assert!(server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["failover"].is_null());
     }

@@ -65,7 +65,7 @@ async fn unreadable_pod_log_does_not_hide_other_pods() {
     run(&mut session, &args("shop")).await.unwrap();
     let text = screen.text();
     assert!(
-        text.starts_with("baton-a: cannot read the log") && text.contains("two") && !text.contains("four"),
+        text.starts_with("baton-a: failed to read the log") && text.contains("two") && !text.contains("four"),
         "{text}"
     );
 }
@@ -92,7 +92,7 @@ async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
         ended = run(&mut session, &args) => ended,
         () = story => panic!("--follow continued after a 403 response"),
     };
-    assert!(ended.unwrap_err().to_string().starts_with("cannot list the operator's pods"));
+    assert!(ended.unwrap_err().to_string().starts_with("failed to list the operator's pods"));
     let text = screen.text();
     assert_eq!((text.matches("retrying").count(), text.matches("five").count()), (1, 1), "{text}");
 }

@@ -74,7 +74,7 @@ async fn forbidden_reads_are_noted_and_the_rest_of_the_bundle_is_written() {
     run(&mut session, &args(&to, false)).await.unwrap();
     for path in ["events.txt", "log.txt", "recording.json"] {
         let text = fs::read_to_string(to.join(path)).unwrap();
-        assert!(text.starts_with("not collected: cannot list"), "{path}: {text}");
+        assert!(text.starts_with("not collected: failed to list"), "{path}: {text}");
     }
     assert!(fs::read_to_string(to.join("failovers/shop-7.yaml")).unwrap().contains("db-2:3306"));
 }

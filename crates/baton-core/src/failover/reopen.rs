@@ -66,7 +66,7 @@ pub fn find(
             let evidence = analysis.evidence.iter().cloned().chain(evidence).collect();
             Reopening::Due(Box::new(Analysis { evidence, since: Some(since), ..analysis.clone() }))
         }
-        Err(reason) => Reopening::Held(primary.clone(), format!("primary stays read-only:  {reason}")),
+        Err(reason) => Reopening::Held(primary.clone(), format!("primary stays read-only: {reason}")),
     })
 }
 
@@ -361,15 +361,15 @@ mod tests {
     #[test]
     fn spec_setting_that_keeps_the_primary_read_only_is_reported() {
         let text = reason(decide_after_restart(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
-        assert_eq!(text, "primary stays read-only:  failover.readOnlyPrimary is DetectOnly");
+        assert_eq!(text, "primary stays read-only: failover.readOnlyPrimary is DetectOnly");
         let text = reason(decide_after_restart(&[], |_, policy| policy.paused = true));
-        assert_eq!(text, "primary stays read-only:  the cluster is paused (spec.paused)");
+        assert_eq!(text, "primary stays read-only: the cluster is paused (spec.paused)");
         let under = |_: &mut Cluster, policy: &mut Policy| {
             policy.maintenance.insert(addr("p"));
         };
         assert_eq!(
             reason(decide_after_restart(&[], under)),
-            "primary stays read-only:  the server is under maintenance (spec.maintenance)"
+            "primary stays read-only: the server is under maintenance (spec.maintenance)"
         );
     }
 

@@ -157,7 +157,7 @@ fn incomparable_gtid_sets_refuse_the_failover() {
     replicas[0].executed = "00000000-0000-0000-0000-000000000000:1-8:12".parse().unwrap();
     let record = run(&mut World::new(replicas, 0, 12), &policy(3));
     assert_eq!(record.phase, Phase::Refused);
-    assert!(record.message.contains("split-brain"), "{}", record.message);
+    assert!(record.message.contains("suspected split brain"), "{}", record.message);
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn failover_is_refused_if_the_requested_server_cannot_catch_up() {
     let mut world = World::new(vec![ahead, Server::replica(2, 6, 6)], 1, 10);
     let record = run(&mut world, &policy(3), Some(2), true);
     assert_eq!(record.phase, Phase::Refused);
-    assert!(record.message.contains("only 10.0.0.2:3306 has every transaction"), "{}", record.message);
+    assert!(record.message.contains("the most advanced replica 10.0.0.2:3306 is excluded"), "{}", record.message);
     assert!([1, 2].into_iter().all(|index| world.servers[&addr(index)].receiver), "receivers are started again");
 }
 
@@ -213,7 +213,7 @@ fn refusal_after_fencing_makes_the_old_primary_writable_again() {
             server.receiver = true;
         }
         assert_rolled_back(&world, &record);
-        assert!(record.message.contains("split-brain"), "{}", record.message);
+        assert!(record.message.contains("suspected split brain"), "{}", record.message);
         assert_eq!(world.servers[&addr(0)].source_side, wait_count > 0);
     }
 }

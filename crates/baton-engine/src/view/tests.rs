@@ -47,7 +47,7 @@ fn status_does_not_change_with_time_or_transactions() {
     }
     let messages: Vec<_> = first.unwrap().analyses.into_iter().map(|one| one.message).collect();
     let settings = "A replica's settings would delay detecting a failed source, or reconnecting to it \
-                    (r1:3306 has a net timeout of 3600 s)";
+                    (r1:3306 has a replica_net_timeout of 3600 s)";
     assert_eq!(messages, [settings], "the message names the setting");
 }
 

@@ -175,7 +175,7 @@ async fn rejected_duplicate_name_does_not_shadow_the_older_cluster() {
 
 #[tokio::test]
 async fn unserved_object_of_another_namespace_contests_a_name_only_if_it_has_been_served() {
-    let ambiguous = "shop means several clusters: prod/shop, a/old; select one as NAMESPACE:NAME";
+    let ambiguous = "shop matches several clusters: prod/shop, a/old; select one as NAMESPACE:NAME";
     for (status, expected) in [(Value::Null, Ok(1)), (json!({ "primary": "db-9:3306" }), Err(ambiguous.to_owned()))] {
         let server = with_shop();
         let old = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "status": status,

@@ -116,7 +116,7 @@ async fn refused_switchover_is_audited_with_requester_and_reason() {
     let backend = FakeBackend::shop();
     assert_eq!(get_from(&backend, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
     let response = audit(&backend, "audit/instance/p/3306").await;
-    let message = "to r3:3306; requested by the orchestrator API; refused, nothing was touched: r3:3306 does not answer (author unverified)";
+    let message = "to r3:3306; requested by the orchestrator API; refused, no server was changed: r3:3306 does not answer (author unverified)";
     assert_eq!(
         (response.len(), &response[0]["AuditType"], &response[0]["Message"]),
         (1, &json!("Switchover"), &json!(message))
@@ -142,7 +142,7 @@ async fn switchover_is_audited_once_with_its_requester() {
         let response = audit(&backend, "audit/instance/old/3306").await;
         let message = response[0]["Message"].as_str().unwrap();
         let why = format!("new disk for {ANN}; requested by {ANN}");
-        let wanted = format!("Switchover of old:3306: {why}; old:3306 handed over to p:3306");
+        let wanted = format!("Switchover of old:3306: {why}; switched over from old:3306 to p:3306");
         assert!(
             response.len() == 1 && message.starts_with(&wanted) && message.ends_with(" (author unverified)"),
             "{response:?}"

@@ -84,7 +84,7 @@ async fn resolve_succeeds_only_if_the_servers_port_responds() {
     for (server, why) in [
         ("p", "Instance resolved as p:3306"),
         ("r1", "r1:3306: refused"),
-        ("r2", "r2:3306: no answer in time"),
+        ("r2", "r2:3306: no response within the timeout"),
         ("r3", "Instance resolved as r3:3306"),
         ("far.example", "Cannot read instance: far.example:3306 (only servers that Baton knows are resolved)"),
     ] {

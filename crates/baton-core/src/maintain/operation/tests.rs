@@ -240,7 +240,9 @@ fn only_the_primary_is_made_writable_and_not_by_an_action() {
     assert!(refused(&mut cluster, "r1", Task::SetWritable).contains("MysqlSwitchover"));
     cluster.server("p").observation.settings.read_only = true;
     cluster.server("r1").observation.channels[0].received = transactions(1, 101);
-    assert!(refused(&mut cluster, "p", Task::SetWritable).starts_with("r1:3306 has transactions that it lacks"));
+    assert!(
+        refused(&mut cluster, "p", Task::SetWritable).starts_with("r1:3306 has transactions that the primary lacks")
+    );
     cluster.server("r1").observation.channels[0].received = transactions(1, 100);
     // A request that names another server must never make the primary writable.
     for server in ["r1", "p"] {

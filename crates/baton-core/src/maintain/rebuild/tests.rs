@@ -307,8 +307,8 @@ fn donor_is_a_current_replica_without_errant_transactions() {
     );
     let changes: [(&str, Change); 14] = [
         ("probe failed: gone", |fixture| drop(fixture.looks.insert(addr("r1"), Err("gone".to_owned())))),
-        ("it is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
-        ("it is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
+        ("the server is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
+        ("the server is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
         ("not exactly one replication channel", |fixture| fixture.seen("r1").look.channels.clear()),
         ("not a direct replica of the primary", |fixture| {
             let channel = &mut fixture.seen("r1").look.channels[0];

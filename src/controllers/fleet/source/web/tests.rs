@@ -124,7 +124,7 @@ async fn the_limit_on_rows_covers_all_pages() {
     let web =
         serve(|_, page| json!({ "next": format!("?page={}", page + 1), "rows": vec![json!({}); 4000] }).to_string());
     let error = read(request(&web.await.origin), "/rows", false).await.unwrap_err();
-    assert!(error.starts_with("page 3: it has more than the limit of 10000 rows"), "{error}");
+    assert!(error.starts_with("page 3: the inventory has more than the limit of 10000 rows"), "{error}");
 }
 
 #[tokio::test]
