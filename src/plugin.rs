@@ -119,6 +119,6 @@ impl PluginError {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{CommandOutcome as Ended, PluginError as Fault};

@@ -23,6 +23,6 @@ pub(crate) mod supervisors;
 pub mod validate;
 mod watches;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::status_writer as show;

@@ -350,7 +350,7 @@ fn log_write_request(parts: &Parts, caller: &Caller) {
     tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "received an API write request");
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::WriteAccess as Power;
 

@@ -314,7 +314,7 @@ pub(super) fn refused(status: StatusCode, message: impl Into<String>) -> Respons
     (status, Json(envelope)).into_response()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     Acknowledgment as Said, ActionResult as Asked, AuditEntries as Deeds, FailoverFilter as Which,

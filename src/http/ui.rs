@@ -332,6 +332,6 @@ async fn show(State(shared): State<Shared>, uri: Uri, Query(search): Query<Searc
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::MaintenanceRequest as Rest;

@@ -125,7 +125,7 @@ pub fn server(addr: &ServerAddr) -> Server {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::detect_only_spec as watched;
 

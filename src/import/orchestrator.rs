@@ -118,7 +118,7 @@ fn named(file: &File, clusters: &Clusters, port: u16, report: &mut ReportBuilder
         let cluster = named.entry(name.clone()).or_insert_with(|| Named { name, servers: Vec::new() });
         cluster.servers.push(seed.to_owned());
     }
-    report.value("DiscoverySeeds", format!("{} clusters from {} seeds", named.len(), seeds.len()));
+    report.value("DiscoverySeeds", format!("clusters: {}, seeds: {}", named.len(), seeds.len()));
     if seeds.len() > 1 {
         report.note(
             "DiscoverySeeds",

@@ -86,7 +86,7 @@ impl ReportBuilder {
             let settings = self.lost.iter().copied().collect::<Vec<_>>().join(", ");
             self.next.push(format!(
                 "failover.mode is DetectOnly despite --automatic, because {settings} can restrict a failover and \
-                 could not be imported; fix that, then import again or set failover.mode to Automatic"
+                 could not be imported in working form; fix that, then import again or set failover.mode to Automatic"
             ));
         }
         requested && self.lost.is_empty()

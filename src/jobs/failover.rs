@@ -277,7 +277,7 @@ impl LeaseClient {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::JobOutcome as Ended;
 

@@ -11,7 +11,7 @@ const FIELD_LEN_MAX: usize = 256;
 
 /// One audit entry.
 #[derive(Debug, PartialEq, Eq, Default)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     action: String,
     server: String,
     author: String,

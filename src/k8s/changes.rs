@@ -130,7 +130,7 @@ pub async fn acknowledge(
     call("annotate the MysqlFailover", api.patch(record, &params, &patch)).await.map(drop)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::maintenance_entry as rest;
 

@@ -74,7 +74,7 @@ pub fn render(
     wanted.iter().map(render).chain(foreign.cloned()).collect()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::DesiredCondition as Wanted;
 

@@ -7,7 +7,7 @@ pub mod diagnostics;
 pub mod options;
 pub mod pod;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::diagnostics as said;
 

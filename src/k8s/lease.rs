@@ -271,6 +271,6 @@ impl<C: Clock> Elector<C> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ElectionState as Standing;

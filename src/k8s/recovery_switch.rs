@@ -217,7 +217,7 @@ fn audit_entries(object: &ConfigMap) -> Vec<AuditEntry> {
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::RecoverySwitchReceiver as Acts;
 

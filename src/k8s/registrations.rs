@@ -97,7 +97,7 @@ pub async fn append_audit_entry(
     written.map(drop).map_err(|reason| format!("the change was applied, but its audit entry may be missing: {reason}"))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use {
     self::append_audit_entry as note,

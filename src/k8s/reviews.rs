@@ -83,7 +83,7 @@ fn review(user: &UserInfo, namespace: &str, (verb, resource): (&str, &str)) -> S
     SubjectAccessReview { spec, ..SubjectAccessReview::default() }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{is_allowed as may, token_user as holder};
 

@@ -92,6 +92,6 @@ async fn poll(access: &Access, names: &[String]) -> Result<Progress, PluginError
     })
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::AckArgs as Ask;

@@ -135,7 +135,7 @@ fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
     Progress { lines, ended }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::FailoverArgs as Ask;
 

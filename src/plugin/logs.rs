@@ -182,7 +182,7 @@ async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::LogsArgs as Ask;
 

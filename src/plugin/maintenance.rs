@@ -92,6 +92,6 @@ async fn end_registered(
     registrations::register(&access.client, &key, &uid, who, &end).await.map(drop).map_err(PluginError::Registration)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::MaintenanceArgs as Ask;

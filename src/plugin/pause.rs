@@ -65,6 +65,6 @@ async fn resumed(session: &Session, name: &str) -> Result<String, PluginError> {
     })
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::PauseArgs as Ask;

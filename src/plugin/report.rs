@@ -249,7 +249,7 @@ fn write_directory(to: &Path, files: &[File]) -> Result<(), PluginError> {
     Ok(())
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ReportArgs as Ask;
 

@@ -88,7 +88,7 @@ fn hook_line(hook: &PredictedHook) -> String {
     format!("{:?}: {}{refuse}", hook.on, hook.hook)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SimulateArgs as Ask;
 

@@ -126,7 +126,7 @@ fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     pickup_warning(created, now)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SwitchoverArgs as Ask;
 

@@ -251,7 +251,7 @@ fn maintenance_line(entry: &Maintenance, now: Timestamp) -> String {
     )
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     errant_summary as extra, global_pause as switched_off, quarantine_reason as kept_out, restriction_lines as holds,

@@ -255,7 +255,7 @@ pub fn switchover_result(switchover: &MysqlSwitchover) -> String {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     acknowledged_by as noted, candidate_prediction as foretold, candidate_result as judged,

@@ -181,7 +181,7 @@ fn attributes(object: &Value) -> Vec<Value> {
     entries.map(|(key, value)| json!({ "key": key, "value": typed(value) })).collect()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::FinishedRecovery as Ended;
 

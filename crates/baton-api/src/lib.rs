@@ -19,7 +19,7 @@ pub mod mysql_registration;
 pub mod mysql_switchover;
 pub mod unsupported;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::unsupported as unserved;
 

@@ -240,6 +240,6 @@ impl MysqlRegistrationSpec {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{AuditEntry as Deed, MaintenanceWindow as Rest};

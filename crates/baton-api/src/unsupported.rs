@@ -26,6 +26,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     },
 ];
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{UNSUPPORTED as UNSERVED, Unsupported as Unserved};

@@ -197,7 +197,7 @@ fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, pr
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{PruneDecision as Farewell, decide_pruning as farewell};
 

@@ -75,7 +75,7 @@ fn expected_to_lag(picture: &ClusterState) -> BTreeSet<&ServerAddr> {
 /// Reply channel of a request for a copy of the cluster state.
 pub type StateRequest = oneshot::Sender<Arc<ClusterState>>;
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{ClusterState as Picture, StateRequest as Ask};
 

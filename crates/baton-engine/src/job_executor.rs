@@ -167,6 +167,6 @@ impl<W: ClusterPorts> JobExecutor<W> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::JobExecutor as Carrier;

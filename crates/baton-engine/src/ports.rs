@@ -182,6 +182,6 @@ pub trait ClusterPorts: Servers + Journal + Jobs + Leadership + Clock {}
 
 impl<T: Servers + Journal + Jobs + Leadership + Clock> ClusterPorts for T {}
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ClusterPorts as World;

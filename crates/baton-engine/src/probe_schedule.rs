@@ -96,7 +96,7 @@ fn sole_writable_primary(snapshot: &Snapshot, policy: &Policy) -> Option<ServerA
     only.filter(|addr| snapshot.primary.as_ref() == Some(*addr)).cloned()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{ClusterProbeSchedule as Watching, probe_schedule as watching};
 

@@ -146,7 +146,7 @@ fn render(decision: &Decision) -> Vec<String> {
     lines
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::RecordingError as Unplayable;
 

@@ -19,7 +19,8 @@ use baton_core::model::{id::ClusterKey, time::Mono};
 /// Each of them almost always has a write to the API server in flight, which times out after two seconds. With this
 /// limit, an API server that handles 16 writes per second is fast enough.
 pub const CONCURRENT_RECOVERIES_MAX: usize = 16;
-/// Additional permits, each for the first recovery of a namespace.
+/// Number of recoveries that may run beyond [`CONCURRENT_RECOVERIES_MAX`], each in a namespace that has no running
+/// recovery.
 const RESERVE: usize = 8;
 /// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
 const STALE_MS: u64 = 2000;
@@ -140,7 +141,7 @@ impl RecoveryLimiter {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{CONCURRENT_RECOVERIES_MAX as AT_ONCE, RecoveryLimiter as Turns, RecoveryPermit as Turn};
 

@@ -81,6 +81,6 @@ pub(super) fn plan_repairs(
     outlook
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::RepairPlan as Outlook;

@@ -282,6 +282,6 @@ fn relocation_outcome((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
     Fate { server: addr.clone(), fate }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{decide_without_requests as decided, predict_failure as kill};

@@ -285,7 +285,7 @@ pub fn probe_error_message(error: &SessionError) -> String {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{probe_error_message as words, verifies_certificates as checks};
 

@@ -161,11 +161,11 @@ impl SemiSyncNaming {
 #[cfg(test)]
 mod texts;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{probe as look, promotion as reign};
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{SemiSyncNaming as SemiSyncWords, deadline_guard as in_time};
 

@@ -446,7 +446,7 @@ fn host_part(text: &str) -> String {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{CheckResults as Beside, ProbeCache as Kept, ProbeOptions as Glance};
 

@@ -510,6 +510,6 @@ fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {
     Some(options)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ConnectionHints as Known;

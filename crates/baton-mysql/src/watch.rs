@@ -307,6 +307,6 @@ fn retry_ms(addr: &ServerAddr, attempts: u32, failing_for: Duration) -> u64 {
     growing_ms - hasher.finish() % (growing_ms / 4 + 1)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ProbeSchedule as Pace;

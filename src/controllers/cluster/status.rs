@@ -338,7 +338,7 @@ fn conditions_without_view(starting: bool) -> Vec<DesiredCondition> {
     wanted
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::StatusInput as Shown;
 

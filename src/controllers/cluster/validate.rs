@@ -450,7 +450,7 @@ fn connect(
     })
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{listed_addresses as told, primary_service_config as wish};
 

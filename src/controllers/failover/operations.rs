@@ -166,6 +166,6 @@ impl Operations {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::finished_operations as over;

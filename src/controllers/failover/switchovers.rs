@@ -418,7 +418,7 @@ impl Switchovers {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     finished_switchovers as over, refusals_awaiting_hooks as untold,

@@ -172,7 +172,7 @@ fn spec(listed: &Listed, template: &Map<String, Value>) -> Value {
     Value::Object(spec)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::inventory_field_in as twice;
 

@@ -1,6 +1,6 @@
 //! Watches `MysqlFleet` objects, reads the Secrets of their inventory sources, and writes their status.
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use crate::controllers::fleet::members;
 
@@ -416,7 +416,7 @@ fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SyncResult as Found;
 

@@ -343,7 +343,7 @@ fn of_template(mut template: PodTemplateSpec, event_vars: &[EnvVar]) -> PodTempl
     template
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{HookInvocation as Occasion, job_may_have_expired as outlived, unsafe_shell_reference as unsafe_line};
 

@@ -221,7 +221,7 @@ impl Export {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{ExportSettings as Wish, export_settings as wish, exported_servers as saved};
 

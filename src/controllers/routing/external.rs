@@ -135,7 +135,7 @@ impl RouteSecret {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     ConsulRoute as ConsulWish, DnsRoute as DnsWish, ExternalRoutes as Wishes, HaProxyRoute as ProxyWish,

@@ -9,7 +9,7 @@ pub mod leftover;
 pub mod objects;
 pub mod readers;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use crate::controllers::routing::external as outside;
 
@@ -332,7 +332,7 @@ async fn differs(
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{ServiceConfig as Wish, ServiceRole as Part};
 

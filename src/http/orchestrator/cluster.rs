@@ -341,6 +341,6 @@ pub(super) fn lags(probe: &Observation) -> bool {
     lag_s(probe).is_some_and(|lag_s| lag_s > LAG_MAX_S)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::NameMatch as By;

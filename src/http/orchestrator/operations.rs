@@ -271,6 +271,6 @@ async fn delay(State(backend): State<Backend>, Path((host, port, seconds)): Path
     Ok(success(format!("Set the replication delay of {server} to {seconds}s"), seconds))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ActionRequest as Wish;

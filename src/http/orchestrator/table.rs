@@ -77,6 +77,6 @@ impl Table {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ResponseFormat as Answer;

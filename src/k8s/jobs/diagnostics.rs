@@ -112,7 +112,7 @@ fn tail(text: &str) -> Option<String> {
     Some(text.chars().skip(skip).collect()).filter(|text: &String| !text.is_empty())
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::PodResult as Told;
 

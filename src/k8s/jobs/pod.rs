@@ -178,6 +178,6 @@ pub fn secret_volume(name: &str, of: &str) -> Volume {
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{restricted_container_context as without_rights, restricted_pod_context as confined};

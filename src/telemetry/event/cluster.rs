@@ -117,7 +117,7 @@ impl Event for ClusterRemoved<'_> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ClusterViewChanged as ClusterShown;
 

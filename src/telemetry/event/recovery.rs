@@ -208,7 +208,7 @@ impl Event for JobTakenOver<'_> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::JobTakenOver as TakenBack;
 

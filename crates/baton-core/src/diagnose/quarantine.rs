@@ -155,7 +155,7 @@ fn stopped_enough(record: &Recovery) -> bool {
     durability.fenced_by(stopped.into_iter())
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{not_yet_compared as unjudged, was_once_primary as reigned};
 

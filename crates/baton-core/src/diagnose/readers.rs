@@ -118,7 +118,7 @@ fn lag_s(seen: &Observation) -> Option<f64> {
     worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ReaderInputs as Scene;
 

@@ -368,6 +368,6 @@ pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SelectionInput as Ballot;

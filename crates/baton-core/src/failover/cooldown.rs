@@ -122,7 +122,7 @@ pub fn blocked(
     Some(message)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::Symptom as Sign;
 

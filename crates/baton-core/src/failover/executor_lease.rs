@@ -66,7 +66,7 @@ pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ExecutorLease as Right;
 

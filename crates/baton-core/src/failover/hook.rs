@@ -9,7 +9,7 @@ pub mod spec;
 pub mod text;
 pub mod variables;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::spec as wanted;
 
@@ -94,7 +94,7 @@ pub fn gates(wanted: &[HookSpec], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{HookSpec as Wanted, is_canceled as moot};
 

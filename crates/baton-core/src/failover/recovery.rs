@@ -413,7 +413,7 @@ impl Recovery {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{FailedRole as Part, JobReservation as Hold};
 

@@ -259,7 +259,7 @@ pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &Serv
     Some(Membership { acks, ..persisted.clone() })
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::persisted_membership as kept;
 

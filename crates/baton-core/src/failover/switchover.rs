@@ -340,6 +340,6 @@ fn enough_semi_sync_replicas(
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SwitchoverOptions as Wish;

@@ -378,7 +378,7 @@ impl OperationRun {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{OperationRun as Course, first_step as foresee};
 

@@ -403,7 +403,7 @@ fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached:
     Err(Refusal::Unfit(format!("Baton's account lacks privileges on {addr}; {how}")))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     CloneProbe as Seen, CloneProgress as Course, DecisionInputs as Scene, check_eligibility as wanted,

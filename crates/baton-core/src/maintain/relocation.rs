@@ -17,7 +17,7 @@ pub mod run;
 mod steps;
 mod targets;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{cooldown as hold, run as course};
 
@@ -354,7 +354,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::without_acks as silenced;
 

@@ -10,7 +10,7 @@ mod plan;
 pub mod selection;
 mod state;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::selection as ackers;
 

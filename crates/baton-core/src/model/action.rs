@@ -291,6 +291,6 @@ impl ActionError {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::PlannedAction as Duty;

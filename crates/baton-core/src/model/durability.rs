@@ -275,6 +275,6 @@ pub fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::trusted_replicas as vouching;

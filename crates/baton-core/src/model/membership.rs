@@ -147,7 +147,7 @@ impl MembershipState {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::MembershipState as Ledger;
 

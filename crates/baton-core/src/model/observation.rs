@@ -509,6 +509,6 @@ impl Facts {
 /// The result of one probe.
 pub type ProbeResult = Result<Box<Observation>, Failure>;
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ProbeResult as Look;

@@ -15,7 +15,7 @@ mod stall;
 mod tests;
 pub mod workload;
 
-// Paths of earlier releases.
+// Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{contact as hearing, lost_transactions as forgot};
 

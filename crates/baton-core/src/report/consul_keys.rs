@@ -27,6 +27,6 @@ pub fn parent(key: &str) -> &str {
     ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::primary_entries as told;

@@ -98,7 +98,7 @@ pub struct OperatorResponse<T> {
     pub what: T,
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     FailurePrediction as Prognosis, OperatorResponse as Told, PredictedAction as Deed, PredictedHook as Called,

@@ -198,6 +198,6 @@ pub struct ClusterView {
     pub readers: Option<BTreeSet<ServerAddr>>,
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ConditionValue as Answer;

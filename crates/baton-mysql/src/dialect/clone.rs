@@ -166,7 +166,7 @@ pub fn alike<'a>(text: impl Fn(&'static str) -> Option<String> + 'a) -> BTreeMap
     MATCHING_SETTING_NAMES.into_iter().map(|name| (name.to_owned(), text(name).unwrap_or_default())).collect()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{
     CloneParams as Copy, MATCHING_SETTING_NAMES as ALIKE_NAMES, MATCHING_SETTINGS as ALIKE,

@@ -69,7 +69,7 @@ pub fn ahead(newest: &str, log: &str) -> Option<u32> {
     wanted.checked_sub(number.parse().ok()?)
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ABORT_INJECTION as EMPTY_NO_MORE;
 

@@ -265,6 +265,6 @@ fn commits(version: Version) -> String {
     )
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{ProbeRequest as Ask, ProbeSql as LookText, probe_sql as look};

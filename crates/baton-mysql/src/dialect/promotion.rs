@@ -184,6 +184,6 @@ pub fn kill(id: u64) -> String {
     format!("KILL {id}")
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{create_epoch_table as epoch_table_make, epoch_sessions as claimants, set_deadline as note_deadline};

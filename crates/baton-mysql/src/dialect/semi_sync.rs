@@ -75,6 +75,6 @@ fn load((name, file): (&str, &str)) -> String {
     format!("INSTALL PLUGIN {name} SONAME {}", quote(file))
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::lossless as lasting;

@@ -242,6 +242,6 @@ impl Records {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{DelegationState as Found, delegation_state as found};

@@ -269,6 +269,6 @@ pub fn surplus<'a>(
     beyond(primary, keep_primary).chain(beyond(others, keep)).filter(|record| !blocks(record)).collect()
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::is_unacknowledged as unnoted;

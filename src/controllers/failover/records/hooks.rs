@@ -116,6 +116,6 @@ impl Records {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::HookRunState as Ran;

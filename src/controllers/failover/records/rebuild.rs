@@ -236,6 +236,6 @@ fn to_status(rebuild: &Rebuild) -> RebuildStatus {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{RebuildPreconditions as Basis, must_keep_entry as stays};

@@ -185,7 +185,7 @@ impl ConsulKeys {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ConsulKeys as Place;
 

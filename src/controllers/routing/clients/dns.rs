@@ -319,6 +319,6 @@ impl<'a> Session<'a> {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::DnsRoute as Place;

@@ -136,7 +136,7 @@ impl BackendServer {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::BackendServer as Place;
 

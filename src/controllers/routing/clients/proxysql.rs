@@ -223,7 +223,7 @@ impl Members {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::AdminInterface as Place;
 

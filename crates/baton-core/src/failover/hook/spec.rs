@@ -56,6 +56,6 @@ pub struct Run {
     pub on: Event,
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::HookSpec as Wanted;

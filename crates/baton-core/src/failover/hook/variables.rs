@@ -209,7 +209,7 @@ fn orchestrator(about: &VariableSource<'_>, recovery: &Recovery) -> [String; 23]
     ]
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::VariableSource as About;
 

@@ -290,6 +290,6 @@ fn not_moved_message(left: &[(&ServerAddr, &Fate)]) -> String {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::{RelocationRun as Course, RelocationStart as Beginning};

@@ -110,7 +110,7 @@ pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> 
     channel.receiver == Receiver::Connecting && cannot && at.since_ms(since) >= retry_ms
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SourceContact as Hearing;
 

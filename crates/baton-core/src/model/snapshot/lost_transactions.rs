@@ -141,7 +141,7 @@ impl Snapshot {
     }
 }
 
-// Names of earlier releases.
+// Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::LostTransactions as Forgot;
 
