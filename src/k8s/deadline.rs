@@ -6,7 +6,7 @@
 //! A call that timed out may still have taken effect. Callers therefore use deterministic object names, and read the
 //! object again to find out.
 
-use std::{future::Future, time::Duration};
+use std::{error::Error, future::Future, time::Duration};
 
 /// Longest wait for one call.
 pub const CALL: Duration = Duration::from_secs(5);
@@ -44,6 +44,10 @@ pub enum CallError {
 fn describe(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
+        kube::Error::Service(_) => {
+            let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
+            format!("the connection to the API server failed: {}", causes.last().unwrap_or(error))
+        }
         other => other.to_string(),
     }
 }
@@ -135,6 +139,16 @@ mod tests {
         let error = within(Duration::from_millis(20), "read the ConfigMap", api.get("a")).await.unwrap_err();
         assert_eq!(error.to_string(), "failed to read the ConfigMap: the API server did not respond within 20 ms");
         assert!(!error.is_refusal());
+    }
+
+    #[tokio::test]
+    async fn connection_failure_names_the_api_server_and_the_cause() {
+        let refuse = tower::service_fn(|_| async {
+            Err::<axum::http::Response<kube::client::Body>, _>(std::io::Error::other("connection refused"))
+        });
+        let api: Api<ConfigMap> = Api::default_namespaced(kube::Client::new(refuse, "default"));
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err().to_string();
+        assert_eq!(error, "failed to read the ConfigMap: the connection to the API server failed: connection refused");
     }
 
     #[tokio::test]

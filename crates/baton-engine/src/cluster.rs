@@ -87,7 +87,7 @@ pub struct Cluster<W> {
     key: ClusterKey,
     /// Name under which this process appears as the executor in MysqlFailover records.
     executor: String,
-    world: Arc<W>,
+    ports: Arc<W>,
     inputs: Inputs,
     outputs: Outputs,
 
@@ -123,8 +123,8 @@ impl<W> std::fmt::Debug for Cluster<W> {
 
 impl<W: ClusterPorts> Cluster<W> {
     /// Creates a cluster's task without any probe results. `executor` identifies this process in MysqlFailover records.
-    pub fn new(key: ClusterKey, executor: &str, world: Arc<W>, mut inputs: Inputs, outputs: Outputs) -> Self {
-        let now = world.now();
+    pub fn new(key: ClusterKey, executor: &str, ports: Arc<W>, mut inputs: Inputs, outputs: Outputs) -> Self {
+        let now = ports.now();
         let desired = inputs.desired.borrow_and_update().clone();
         let mut history = inputs.history.borrow_and_update().clone();
         let mut requests = Requests::default();
@@ -135,7 +135,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let mut cluster = Self {
             key,
             executor: executor.to_owned(),
-            world,
+            ports,
             inputs,
             outputs,
             desired,
@@ -162,9 +162,9 @@ impl<W: ClusterPorts> Cluster<W> {
 
     /// Runs the cluster's task until its input channels are closed.
     pub async fn run(mut self) {
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         let tick_ms = |task: &Self| task.scheduler.tick_ms(task.recovery.is_running());
-        let mut tick = pin!(world.sleep_ms(tick_ms(&self)));
+        let mut tick = pin!(ports.sleep_ms(tick_ms(&self)));
         loop {
             let step = async {
                 match self.recovery.runner_mut() {
@@ -199,7 +199,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 }
             }
             self.reconcile_if_due(changed);
-            tick.set(world.sleep_ms(tick_ms(&self)));
+            tick.set(ports.sleep_ms(tick_ms(&self)));
         }
     }
 
@@ -207,12 +207,12 @@ impl<W: ClusterPorts> Cluster<W> {
     /// `changed`.
     fn reconcile_if_due(&mut self, changed: bool) {
         self.cached_state = None;
-        let now = self.world.now();
+        let now = self.ports.now();
         self.snapshot.at = now;
         if self.scheduler.was_paused(now) && holds(Rule::GapVoids) {
             self.snapshot.watching_since = now;
         }
-        if self.scheduler.due(now, changed, self.world.leader_until().is_some()) {
+        if self.scheduler.due(now, changed, self.ports.leader_until().is_some()) {
             self.pass(now);
             self.publish(changed);
         }
@@ -275,7 +275,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let steady = (calm || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
         self.scheduler.pass_ran(now, steady && self.background.is_empty() && !self.recovery.is_claiming());
 
-        let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
+        let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
         self.outputs.view.send_if_modified(|old| replace(old, Some(view)));
 
@@ -372,7 +372,7 @@ impl<W: ClusterPorts> Cluster<W> {
             // accepts writes.
             Next::Duties(mut duties) if now < self.recovery.failover_not_before => {
                 let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
-                duties.retain(|duty| protects(&duty.action) || housekeeping::moves_workload(&duty.action));
+                duties.retain(|planned| protects(&planned.action) || housekeeping::moves_workload(&planned.action));
                 self.start_housekeeping(now, until, duties);
             }
             _ if now < self.recovery.failover_not_before => {}
@@ -382,7 +382,7 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     fn handle_completion(&mut self, done: Completion) {
-        let now = self.world.now();
+        let now = self.ports.now();
         match done {
             Completion::Members(to, result) => self.members_written(to, result),
             Completion::Action(addr, backoff, result) => self.action_finished(now, &addr, backoff, result),

@@ -54,17 +54,17 @@ impl ClusterState {
 
 /// Returns the replicas that are expected to lag: delayed replicas, replicas under maintenance, and all replicas below
 /// them. Lag is measured from the commit on the primary, so a replica inherits the lag of its source.
-fn expected_to_lag(picture: &ClusterState) -> BTreeSet<&ServerAddr> {
-    let maintenance = &picture.policy.maintenance;
+fn expected_to_lag(cluster_state: &ClusterState) -> BTreeSet<&ServerAddr> {
+    let maintenance = &cluster_state.policy.maintenance;
     let expected = |addr: &ServerAddr, seen: &Observation| {
         seen.channels.iter().any(|channel| channel.delay_s > 0 || maintenance.contains(addr))
     };
-    let servers = picture.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
+    let servers = cluster_state.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
     let mut open: Vec<_> = servers.filter(|(addr, seen)| expected(addr, seen)).map(|(addr, _)| addr).collect();
     let mut found = BTreeSet::new();
     while let Some(addr) = open.pop() {
         if found.insert(addr) {
-            let topology = picture.topology();
+            let topology = cluster_state.topology();
             // Skip the primary. It may replicate from one of these servers, but that does not make it lag.
             open.extend(topology.replicas(addr).filter(|replica| topology.primary.as_ref() != Some(*replica)));
         }
@@ -94,8 +94,8 @@ mod tests {
             for (name, behind) in ["r1", "r2", "r3", "r4"].into_iter().zip(behind) {
                 cluster.server(name).observation.channels[0].seconds_behind = behind;
             }
-            let picture = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
-            assert_eq!(picture.worst_lag(), worst);
+            let cluster_state = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
+            assert_eq!(cluster_state.worst_lag(), worst);
         }
     }
 
@@ -111,8 +111,8 @@ mod tests {
         cluster.follow("p", "r3");
         for (maintained, worst) in [("r2", 7), ("r3", 700)] {
             policy.maintenance = [addr(maintained)].into();
-            let picture = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
-            assert_eq!(picture.worst_lag(), Some(worst), "{maintained} is under maintenance");
+            let cluster_state = ClusterState::new(cluster.look(), policy.clone(), History::default(), None);
+            assert_eq!(cluster_state.worst_lag(), Some(worst), "{maintained} is under maintenance");
         }
     }
 }

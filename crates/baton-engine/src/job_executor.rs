@@ -33,7 +33,7 @@ const TICK_MS: u64 = 10;
 
 /// Executor of one recovery in a Job.
 pub struct JobExecutor<W> {
-    world: Arc<W>,
+    ports: Arc<W>,
     policy: Policy,
     executor: String,
     probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
@@ -51,18 +51,18 @@ impl<W: ClusterPorts> JobExecutor<W> {
     /// Creates an executor without any probe results. The executor publishes its probe schedule on `watching` and
     /// receives the results on `probes`.
     pub fn new(
-        world: Arc<W>,
+        ports: Arc<W>,
         policy: Policy,
         executor: &str,
         probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
         watching: watch::Sender<ClusterProbeSchedule>,
     ) -> Self {
-        let now = world.now();
+        let now = ports.now();
         let mut snapshot = Snapshot { at: now, watching_since: now, ..Snapshot::default() };
         snapshot.adopt(policy.servers.keys());
-        let carrier = Self { world, policy, executor: executor.to_owned(), probes, watching, snapshot };
-        carrier.publish_schedule();
-        carrier
+        let job_executor = Self { ports, policy, executor: executor.to_owned(), probes, watching, snapshot };
+        job_executor.publish_schedule();
+        job_executor
     }
 
     /// Loads the primary's feeds (replication channels from outside the cluster) from the status, so that fencing stops
@@ -70,7 +70,7 @@ impl<W: ClusterPorts> JobExecutor<W> {
     pub fn restore_workload(&mut self, recorded: Option<&Recorded>) {
         if let Some(recorded) = recorded {
             self.snapshot.workload.restore(recorded);
-            self.snapshot.workload.interrupt(self.world.now());
+            self.snapshot.workload.interrupt(self.ports.now());
         }
     }
 
@@ -101,7 +101,7 @@ impl<W: ClusterPorts> JobExecutor<W> {
     fn discover(&mut self) {
         if self.snapshot.rescope(&self.policy) {
             // The operator holds the `baton.owner` locks, because it outlives the Job.
-            self.world.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
+            self.ports.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
         }
         for addr in discovery::found(&self.snapshot, &self.policy) {
             self.snapshot.servers.entry(addr).or_default();
@@ -119,14 +119,14 @@ impl<W: ClusterPorts> JobExecutor<W> {
             self.snapshot.servers.entry(addr).or_default();
         }
         self.publish_schedule();
-        let began = self.world.now();
+        let began = self.ports.now();
         let unprobed = |snapshot: &Snapshot| snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
-        while unprobed(&self.snapshot) && self.world.now().since_ms(began) < FIRST_PROBE_MS {
-            let world = Arc::clone(&self.world);
-            self.observe(world.sleep_ms(TICK_MS)).await;
+        while unprobed(&self.snapshot) && self.ports.now().since_ms(began) < FIRST_PROBE_MS {
+            let ports = Arc::clone(&self.ports);
+            self.observe(ports.sleep_ms(TICK_MS)).await;
         }
         self.discover();
-        self.snapshot.at = self.world.now();
+        self.snapshot.at = self.ports.now();
     }
 
     /// Runs the recovery in `record` to completion. This process must hold the record's executor lease.
@@ -135,13 +135,13 @@ impl<W: ClusterPorts> JobExecutor<W> {
     /// [`NotLeading`] if the executor lease has ended. The next executor resumes the recovery.
     pub async fn execute(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
         self.snapshot.primary = record.new_primary.clone().or_else(|| Some(record.old_primary.clone()));
-        let claimed = self.world.now();
+        let claimed = self.ports.now();
         self.probe_all(&record).await;
         let machine =
-            Machine::resume(record, &self.snapshot, &self.policy, &self.executor, (claimed, self.world.wall_ms()));
-        let mut runner = Runner::start(Arc::clone(&self.world), machine)?;
+            Machine::resume(record, &self.snapshot, &self.policy, &self.executor, (claimed, self.ports.wall_ms()));
+        let mut runner = Runner::start(Arc::clone(&self.ports), machine)?;
         while !runner.finished() {
-            let world = Arc::clone(&self.world);
+            let ports = Arc::clone(&self.ports);
             tokio::select! {
                 biased;
                 event = runner.next() => {
@@ -158,7 +158,7 @@ impl<W: ClusterPorts> JobExecutor<W> {
                     self.snapshot.apply(&addr, probe);
                     self.discover();
                 }
-                () = world.sleep_ms(TICK_MS) => {}
+                () = ports.sleep_ms(TICK_MS) => {}
             }
             runner.readdress(&self.snapshot, &self.policy);
             runner.feed(Event::Tick)?;

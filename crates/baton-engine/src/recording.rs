@@ -56,8 +56,8 @@ impl Recording {
     /// Records the given cluster state and the decision that follows from it. Returns `None` before the first reconcile
     /// pass.
     #[must_use]
-    pub fn of(picture: ClusterState, version: &str) -> Option<Self> {
-        let ClusterState { snapshot, policy, history, view, .. } = picture;
+    pub fn of(cluster_state: ClusterState, version: &str) -> Option<Self> {
+        let ClusterState { snapshot, policy, history, view, .. } = cluster_state;
         let view = view?;
         let recording = Self {
             format: FORMAT,
@@ -137,11 +137,15 @@ fn render(decision: &Decision) -> Vec<String> {
         Next::Failover(analysis) => lines.push(format!("action: fail over because of {}", analysis.code.name())),
         Next::Reopen(analysis) => lines.push(format!("action: make {} writable", analysis.server)),
         Next::Duties(duties) => {
-            lines.extend(duties.iter().map(|duty| format!("action: {} on {}", duty.action.name(), duty.server)));
+            lines.extend(
+                duties.iter().map(|planned| format!("action: {} on {}", planned.action.name(), planned.server)),
+            );
         }
     }
     lines.extend(outlook.begin.iter().map(|(lost, _)| format!("action: relocate the replicas of {}", lost.server)));
-    lines.extend(outlook.repairs.iter().map(|duty| format!("action: {} on {}", duty.action.name(), duty.server)));
+    lines.extend(
+        outlook.repairs.iter().map(|planned| format!("action: {} on {}", planned.action.name(), planned.server)),
+    );
     lines.extend(outlook.reasons.iter().map(|(server, reason)| format!("no action on {server}: {reason}")));
     lines
 }

@@ -74,7 +74,7 @@ pub(super) fn plan_repairs(
     let repairs = repair::find(snapshot, topology, policy, facts.history.last.as_ref());
     // A replica that is about to be relocated is not repaired under its failed source.
     let orphaned = |addr: &ServerAddr| outlook.lost.iter().any(|lost| topology.replicas(lost).any(|one| one == addr));
-    outlook.repairs = repairs.due.into_iter().filter(|duty| !orphaned(&duty.server)).collect();
+    outlook.repairs = repairs.due.into_iter().filter(|planned| !orphaned(&planned.server)).collect();
     for (addr, reason) in repairs.reasons {
         outlook.reasons.entry(addr).or_insert(reason);
     }

@@ -23,7 +23,7 @@ use baton_core::{
 
 /// Driver of one running recovery.
 pub struct Runner<W> {
-    world: Arc<W>,
+    ports: Arc<W>,
     machine: Machine,
     in_flight: FuturesUnordered<BoxFuture<'static, Event>>,
     saving: bool,
@@ -59,9 +59,9 @@ impl<W: ClusterPorts> Runner<W> {
     ///
     /// # Errors
     /// [`NotLeading`] if leadership is not guaranteed. Nothing was executed.
-    pub fn start(world: Arc<W>, machine: Machine) -> Result<Self, NotLeading> {
+    pub fn start(ports: Arc<W>, machine: Machine) -> Result<Self, NotLeading> {
         let mut runner = Self {
-            world,
+            ports,
             machine,
             in_flight: FuturesUnordered::new(),
             saving: false,
@@ -161,8 +161,8 @@ impl<W: ClusterPorts> Runner<W> {
     /// [`NotLeading`] if this process may no longer execute the recovery. The event was not delivered, and the caller
     /// must drop this `Runner`.
     pub fn feed(&mut self, event: Event) -> Result<(), NotLeading> {
-        let now = self.world.now();
-        let leader_until = self.world.leader_until().filter(|until| *until > now).ok_or(NotLeading)?;
+        let now = self.ports.now();
+        let leader_until = self.ports.leader_until().filter(|until| *until > now).ok_or(NotLeading)?;
         if self.replaced.load(Ordering::Relaxed) {
             return Err(NotLeading);
         }
@@ -187,13 +187,13 @@ impl<W: ClusterPorts> Runner<W> {
     /// guaranteed. No statement is sent to a server after that time, so a process that was paused cannot interfere with
     /// the next leader when it resumes.
     fn perform(&mut self, effect: Effect, lease_left_ms: u64) {
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         match effect {
             Effect::Begin => {
                 let record = self.machine.record().clone();
                 let (taken, forbidden) = (Arc::clone(&self.taken), Arc::clone(&self.forbidden));
                 let begin = async move {
-                    let result = world.begin(&record).await;
+                    let result = ports.begin(&record).await;
                     taken.fetch_or(matches!(result, Err(JournalError::Lost(_))), Ordering::Relaxed);
                     forbidden.fetch_or(matches!(result, Err(JournalError::Forbidden(_))), Ordering::Relaxed);
                     match result {
@@ -206,25 +206,25 @@ impl<W: ClusterPorts> Runner<W> {
             Effect::Save => self.save(),
             Effect::StartJob => {
                 let record = self.machine.record().clone();
-                let start = async move { Event::JobStarted(world.start_job(&record).await) };
+                let start = async move { Event::JobStarted(ports.start_job(&record).await) };
                 self.in_flight.push(start.boxed());
             }
             Effect::Leave => self.delegate_pending = true,
             Effect::Route(target) => {
                 let route = async move {
-                    let result = world.route(target.as_ref()).await.map_err(|error| error.to_string());
+                    let result = ports.route(target.as_ref()).await.map_err(|error| error.to_string());
                     Event::Routed(target, result)
                 };
                 self.in_flight.push(route.boxed());
             }
             Effect::Act(server, action, budget_ms) => {
-                let decided = world.now();
+                let decided = ports.now();
                 let act = async move {
                     // If the process was paused between the decision and the first statement, deduct that time from the
                     // timeout.
-                    let late_ms = world.now().since_ms(decided);
+                    let late_ms = ports.now().since_ms(decided);
                     let action = deduct_delay(action, late_ms);
-                    let result = world.act(&server, action, budget_ms.min(lease_left_ms).saturating_sub(late_ms)).await;
+                    let result = ports.act(&server, action, budget_ms.min(lease_left_ms).saturating_sub(late_ms)).await;
                     Event::Acted(server, result)
                 };
                 self.in_flight.push(act.boxed());
@@ -235,10 +235,10 @@ impl<W: ClusterPorts> Runner<W> {
 
     fn delegate(&mut self) {
         self.delegate_pending = false;
-        let (world, record) = (Arc::clone(&self.world), self.machine.record().clone());
+        let (ports, record) = (Arc::clone(&self.ports), self.machine.record().clone());
         let replaced = Arc::clone(&self.replaced);
         let leave = async move {
-            let result = world.leave(&record).await;
+            let result = ports.leave(&record).await;
             replaced.fetch_or(matches!(result, Err(JournalError::Lost(_))), Ordering::Relaxed);
             Event::Left(result.map_err(|error| error.to_string()))
         };
@@ -253,10 +253,10 @@ impl<W: ClusterPorts> Runner<W> {
             return;
         }
         self.saving = true;
-        let (world, record) = (Arc::clone(&self.world), self.machine.record().clone());
+        let (ports, record) = (Arc::clone(&self.ports), self.machine.record().clone());
         let replaced = Arc::clone(&self.replaced);
         let save = async move {
-            let result = world.save(&record).await;
+            let result = ports.save(&record).await;
             replaced.fetch_or(matches!(result, Err(JournalError::Lost(_))), Ordering::Relaxed);
             let result = result.map_err(|error| error.to_string());
             Event::Saved(record.stored(), result)
@@ -353,13 +353,13 @@ mod tests {
             cluster.semi_sync(1);
             let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
             let machine = Machine::new(&cluster.look(), &policy(), cause, Epoch(7), "a", Mono(0));
-            let world = Arc::new(Leader::default());
-            let mut runner = Runner::start(Arc::clone(&world), machine).unwrap();
+            let ports = Arc::new(Leader::default());
+            let mut runner = Runner::start(Arc::clone(&ports), machine).unwrap();
             let begun = runner.next().await;
             runner.feed(begun).unwrap();
-            world.now.store(frozen_ms, Ordering::Relaxed);
+            ports.now.store(frozen_ms, Ordering::Relaxed);
             while runner.in_flight.next().await.is_some() {}
-            let budgets = world.budgets.lock().unwrap().clone();
+            let budgets = ports.budgets.lock().unwrap().clone();
             assert!(!budgets.is_empty() && budgets.iter().all(|left| (*left == 0) == all_late), "{budgets:?}");
         }
     }

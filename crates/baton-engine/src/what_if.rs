@@ -29,7 +29,7 @@ use baton_core::{
 
 /// Cluster state before and after the simulated failure.
 struct WhatIf<'a> {
-    picture: &'a ClusterState,
+    cluster_state: &'a ClusterState,
     view: &'a ClusterView,
     server: &'a ServerAddr,
     after: Snapshot,
@@ -42,19 +42,19 @@ struct WhatIf<'a> {
 ///
 /// # Errors
 /// Returns a message if the cluster has not been probed yet, or if `server` is not one of its servers.
-pub fn predict_failure(picture: &ClusterState, server: &ServerAddr) -> Result<FailurePrediction, String> {
-    let view = picture.view.as_ref().ok_or("the cluster has not been probed yet")?;
+pub fn predict_failure(cluster_state: &ClusterState, server: &ServerAddr) -> Result<FailurePrediction, String> {
+    let view = cluster_state.view.as_ref().ok_or("the cluster has not been probed yet")?;
     let found = view.servers.iter().find(|one| one.addr == *server);
     let role = found.ok_or_else(|| format!("{server} is not a server of this cluster"))?.role;
     let known = (view.epoch, view.readers.as_ref());
     let (after, decided) = decide_without_requests(
-        &picture.policy,
-        &picture.history,
+        &cluster_state.policy,
+        &cluster_state.history,
         known,
-        server_death::after(&picture.snapshot, server),
+        server_death::after(&cluster_state.snapshot, server),
     );
-    let analyses = analyse(&after, &picture.policy);
-    let what_if = WhatIf { picture, view, server, after, decided, analyses };
+    let analyses = analyse(&after, &cluster_state.policy);
+    let what_if = WhatIf { cluster_state, view, server, after, decided, analyses };
     let base = FailurePrediction {
         server: server.clone(),
         role,
@@ -70,7 +70,7 @@ pub fn predict_failure(picture: &ClusterState, server: &ServerAddr) -> Result<Fa
         clients: Vec::new(),
         notes: Vec::new(),
     };
-    Ok(match picture.snapshot.primary.as_ref() == Some(server) {
+    Ok(match cluster_state.snapshot.primary.as_ref() == Some(server) {
         true => what_if.primary_fails(&base),
         false => what_if.replica_fails(&base),
     })
@@ -104,7 +104,7 @@ pub fn decide_without_requests(
 impl WhatIf<'_> {
     /// Returns the analyses that the failure would add.
     fn new_analyses(&self) -> Vec<Finding> {
-        let before = analyse(&self.picture.snapshot, &self.picture.policy);
+        let before = analyse(&self.cluster_state.snapshot, &self.cluster_state.policy);
         let new =
             |analysis: &&Analysis| !before.iter().any(|old| old.code == analysis.code && old.server == analysis.server);
         let found = |analysis: &Analysis| Finding {
@@ -132,7 +132,7 @@ impl WhatIf<'_> {
             Next::Failover(analysis) => analysis,
             _ => return predict("NotProven", self.missing_evidence()),
         };
-        let (policy, epoch) = (&self.picture.policy, self.view.epoch.next());
+        let (policy, epoch) = (&self.cluster_state.policy, self.view.epoch.next());
         match dry_run::predict_promotion(&self.after, policy, cause(analysis), epoch) {
             Ok((promoted, set)) => FailurePrediction {
                 does: PredictedAction::FailsOver,
@@ -150,7 +150,7 @@ impl WhatIf<'_> {
     }
 
     fn running_recovery(&self) -> Option<String> {
-        let busy = self.view.recovering.is_some() || self.picture.history.unfinished.is_some();
+        let busy = self.view.recovering.is_some() || self.cluster_state.history.unfinished.is_some();
         busy.then(|| "another recovery is in progress and must finish first".to_owned())
     }
 
@@ -169,7 +169,7 @@ impl WhatIf<'_> {
     fn replica_outcomes(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
         let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
-            _ if let Some(reason) = self.picture.policy.exclusion_reason(addr) => {
+            _ if let Some(reason) = self.cluster_state.policy.exclusion_reason(addr) => {
                 format!("would not be changed: {reason}")
             }
             (Some(seen), Some(source)) => match candidate::cannot_follow(seen, source, &source.total().union(set)) {
@@ -183,7 +183,7 @@ impl WhatIf<'_> {
     }
 
     fn hooks(&self, part: FailedRole, analysis: &Analysis) -> Vec<PredictedHook> {
-        let wanted = &self.picture.policy.hooks;
+        let wanted = &self.cluster_state.policy.hooks;
         let runs = hook::plan(wanted, part, &cause(analysis)).into_iter();
         let runs = runs.filter(|run| run.on != hook::Event::PostUnsuccessfulFailover);
         runs.map(|run| PredictedHook { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
@@ -226,7 +226,7 @@ impl WhatIf<'_> {
                 hooks: self.hooks(FailedRole::IntermediatePrimary, analysis),
                 ..predict("Ready", format!("{primary_unchanged}; the replicas of {} would be relocated", self.server))
             },
-            Some(_) if self.picture.policy.paused => {
+            Some(_) if self.cluster_state.policy.paused => {
                 predict(Reason::Paused.name(), "no replica would be relocated because the cluster is paused".to_owned())
             }
             Some(_) => {

@@ -89,10 +89,10 @@ fn trouble(channel: &Channel) -> Option<String> {
 impl Numbers {
     /// Formats a server's lag, missing transactions, semi-sync role and replication error. All of them are empty if the
     /// server is not responding.
-    pub(super) fn of(picture: &ClusterState, address: &str) -> Self {
+    pub(super) fn of(state: &ClusterState, address: &str) -> Self {
         let found = address.parse::<ServerAddr>().ok().and_then(|addr| {
-            let own = picture.snapshot.servers.get(&addr)?.answering()?;
-            Some((own, Live::of(&picture.snapshot, &addr)?))
+            let own = state.snapshot.servers.get(&addr)?.answering()?;
+            Some((own, Live::of(&state.snapshot, &addr)?))
         });
         let Some((own, live)) = found else { return Self::default() };
         let lag = live.lag_s.map(|lag_s| format!("{lag_s} s")).unwrap_or_default();

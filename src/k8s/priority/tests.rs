@@ -372,13 +372,13 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     let start = Instant::now();
     for number in 0..CLUSTERS {
         let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{number:02}") };
-        let wish = ServiceConfig { service: format!("s{number}"), port: 3306, part: ServiceRole::Primary };
+        let config = ServiceConfig { service: format!("s{number}"), port: 3306, part: ServiceRole::Primary };
         let ports = FakePorts {
             number,
             start,
             servers: Mutex::new(servers()),
             records: Records::new(&client, key.clone()).with_finalizers(turns.clone()),
-            routing: Routing::new(&client, key, &format!("u{number}"), wish),
+            routing: Routing::new(&client, key, &format!("u{number}"), config),
             turns: turns.clone(),
             seen: Arc::clone(&seen),
         };

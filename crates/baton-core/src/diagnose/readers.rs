@@ -62,19 +62,19 @@ impl ReaderInputs<'_> {
 /// Baton cannot. Returns `None` if there is no previous result and either some server has not been probed yet or no
 /// replica responds.
 #[must_use]
-pub fn readers(scene: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
-    if !scene.replicas().any(|(_, state)| state.answering().is_some()) {
-        return before.map(|before| before.iter().filter(|addr| !scene.excluded(addr)).cloned().collect());
+pub fn readers(inputs: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
+    if !inputs.replicas().any(|(_, state)| state.answering().is_some()) {
+        return before.map(|before| before.iter().filter(|addr| !inputs.excluded(addr)).cloned().collect());
     }
-    if before.is_none() && scene.snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
+    if before.is_none() && inputs.snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
         return None;
     }
-    let reading = &scene.policy.reading;
+    let reading = &inputs.policy.reading;
     let mut found = BTreeSet::new();
     let mut late = Vec::new();
-    for (addr, state) in scene.replicas() {
+    for (addr, state) in inputs.replicas() {
         let was = before.is_some_and(|before| before.contains(addr));
-        let Some(seen) = present(scene.snapshot, state, was) else { continue };
+        let Some(seen) = present(inputs.snapshot, state, was) else { continue };
         // Never read from a delayed replica.
         if seen.channels.iter().any(|channel| channel.delay_s > 0) {
             continue;
@@ -84,7 +84,7 @@ pub fn readers(scene: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) 
                 late.push((!was, lag, addr))
             }
             (Some(_), _) => drop(found.insert(addr.clone())),
-            (None, _) if was && !scene.reports_lag() => drop(found.insert(addr.clone())),
+            (None, _) if was && !inputs.reports_lag() => drop(found.insert(addr.clone())),
             (None, _) => late.push((!was, f64::INFINITY, addr)),
         }
     }
@@ -135,8 +135,8 @@ mod tests {
     fn read(cluster: &mut Cluster, policy: &Policy, before: &[&str]) -> Vec<String> {
         let snapshot = cluster.look();
         let (before, topology) = (before.iter().map(|name| addr(name)).collect(), Topology::of(&snapshot));
-        let scene = ReaderInputs { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
-        let found = readers(&scene, Some(&before)).unwrap();
+        let inputs = ReaderInputs { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
+        let found = readers(&inputs, Some(&before)).unwrap();
         found.iter().map(|addr| addr.host().to_owned()).collect()
     }
 
@@ -228,10 +228,10 @@ mod tests {
         lag(&mut cluster, "r2", None);
         let (snapshot, policy, before) = (cluster.look(), policy_with(Some(10.0), 0), [addr("r1"), addr("r2")].into());
         let topology = Topology::of(&snapshot);
-        let scene =
+        let inputs =
             ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
-        assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
-        assert_eq!(readers(&ReaderInputs { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
+        assert_eq!(readers(&inputs, Some(&before)), Some(before.clone()));
+        assert_eq!(readers(&ReaderInputs { moving: false, ..inputs }, Some(&before)), Some(BTreeSet::new()));
     }
 
     #[test]
@@ -246,8 +246,8 @@ mod tests {
             reason: String::new(),
         }];
         let topology = &Topology::of(&snapshot);
-        let scene = ReaderInputs { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
-        assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
+        let inputs = ReaderInputs { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
+        assert_eq!(readers(&inputs, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
     }
 
     /// An operator that has just started must not remove all replicas from the read endpoints.
@@ -257,16 +257,16 @@ mod tests {
         cluster.server("r2").looked_at = false;
         let (snapshot, policy) = (cluster.look(), policy_with(None, 1));
         let topology = Topology::of(&snapshot);
-        let scene =
+        let inputs =
             ReaderInputs { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };
-        assert_eq!(readers(&scene, None), None);
+        assert_eq!(readers(&inputs, None), None);
         cluster.server("r2").looked_at = true;
         for name in ["r1", "r2"] {
             cluster.fail(name, FailureKind::Credentials);
         }
         let snapshot = cluster.look();
         assert_eq!(
-            readers(&ReaderInputs { snapshot: &snapshot, ..scene }, None),
+            readers(&ReaderInputs { snapshot: &snapshot, ..inputs }, None),
             None,
             "every replica rejects Baton's login"
         );

@@ -175,54 +175,53 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
 
 /// Selects the server to promote and gives every replica a verdict.
 #[must_use]
-pub fn decide(ballot: &SelectionInput<'_>) -> Decision {
-    let mut exclusions: BTreeMap<_, _> = ballot
+pub fn decide(input: &SelectionInput<'_>) -> Decision {
+    let mut exclusions: BTreeMap<_, _> = input
         .replicas
         .iter()
-        .filter_map(|(addr, seen)| exclusion(ballot, addr, seen).map(|reason| (addr.clone(), reason)))
+        .filter_map(|(addr, seen)| exclusion(input, addr, seen).map(|reason| (addr.clone(), reason)))
         .collect();
-    exclusions.extend(replaceable(ballot, &exclusions));
-    let outcome = choose(ballot, &exclusions);
-    let candidates = records(ballot, &exclusions, outcome.as_ref().ok().map(|chosen| &chosen.server));
+    exclusions.extend(replaceable(input, &exclusions));
+    let outcome = choose(input, &exclusions);
+    let candidates = records(input, &exclusions, outcome.as_ref().ok().map(|chosen| &chosen.server));
     Decision { candidates, outcome }
 }
 
 /// Returns the servers to exclude because most replicas could not replicate from them (newer version or incompatible
 /// binary log format). Such a server is excluded only if one without that problem has all its transactions: keeping the
 /// data matters more than the upgrade order.
-fn replaceable(ballot: &SelectionInput<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
-    let eligible = ballot.replicas.iter().filter(|(addr, _)| !excluded.contains_key(*addr));
+fn replaceable(input: &SelectionInput<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
+    let eligible = input.replicas.iter().filter(|(addr, _)| !excluded.contains_key(*addr));
     let (new, others): (Vec<_>, Vec<_>) =
-        eligible.map(|(addr, seen)| (addr, seen, too_new(ballot, addr, seen))).partition(|(.., why)| why.is_some());
+        eligible.map(|(addr, seen)| (addr, seen, too_new(input, addr, seen))).partition(|(.., why)| why.is_some());
     let has_equal = |seen: &Observation| others.iter().any(|(_, other, _)| other.total().contains(&seen.total()));
     let new = new.into_iter().filter(|(_, seen, _)| has_equal(seen));
     new.filter_map(|(addr, _, why)| Some((addr.clone(), why?.to_owned()))).collect()
 }
 
-fn choose(ballot: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Result<Chosen, NoCandidate> {
-    if ballot.replicas.is_empty() {
+fn choose(input: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Result<Chosen, NoCandidate> {
+    if input.replicas.is_empty() {
         return Err(NoCandidate::NobodyAnswers);
     }
-    if let Some((wanted, reason)) = ballot.wanted.and_then(|wanted| Some((wanted, unfit(ballot, exclusions, wanted)?)))
-    {
+    if let Some((wanted, reason)) = input.wanted.and_then(|wanted| Some((wanted, unfit(input, exclusions, wanted)?))) {
         return Err(NoCandidate::Unfit(wanted.clone(), reason));
     }
     let all: BTreeMap<_, _> =
-        ballot.replicas.iter().map(|(addr, seen)| (addr, clean_total(ballot, addr, seen))).collect();
+        input.replicas.iter().map(|(addr, seen)| (addr, clean_total(input, addr, seen))).collect();
     let eligible: BTreeSet<_> = all.keys().copied().filter(|addr| !exclusions.contains_key(*addr)).collect();
     let leading = most_advanced(&all, &eligible)?;
     let complete = eligible
         .iter()
         .copied()
         .filter(|addr| !holds(Rule::LargestWins) || all.get(addr).is_some_and(|set| set.contains(leading.1)));
-    let accept = match ballot.policy.failover.data_loss {
+    let accept = match input.policy.failover.data_loss {
         Some(choice) => choice == DataLoss::Accept,
-        None => !ballot.semi_sync,
+        None => !input.semi_sync,
     };
     let pool: Vec<_> = complete.collect();
-    let catch_up_candidate = catch_up_candidate(ballot, &all, &eligible, &pool, leading);
-    if let Some(chosen) = catch_up_candidate.filter(|chosen| co_primary::allows(ballot, &chosen.server)) {
-        return allowed(ballot, chosen, accept);
+    let catch_up_candidate = catch_up_candidate(input, &all, &eligible, &pool, leading);
+    if let Some(chosen) = catch_up_candidate.filter(|chosen| co_primary::allows(input, &chosen.server)) {
+        return allowed(input, chosen, accept);
     }
     let pool = match (pool.is_empty(), accept) {
         (false, _) => pool,
@@ -230,8 +229,8 @@ fn choose(ballot: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>
         (true, false) => return Err(NoCandidate::WouldLose(leading.0.clone())),
         (true, true) => most_advanced_eligible(&all, &eligible),
     };
-    let pool = co_primary::narrow(ballot, pool)?;
-    let pool = match ballot.wanted {
+    let pool = co_primary::narrow(input, pool)?;
+    let pool = match input.wanted {
         Some(wanted) if !pool.contains(&wanted) => {
             let reason = format!("the replica lacks transactions that {} has", leading.0);
             return Err(NoCandidate::Unfit(wanted.clone(), reason));
@@ -239,27 +238,23 @@ fn choose(ballot: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>
         Some(wanted) => vec![wanted],
         None => pool,
     };
-    let best = pool.into_iter().filter_map(|addr| Some((rank(ballot, addr)?, addr))).min();
+    let best = pool.into_iter().filter_map(|addr| Some((rank(input, addr)?, addr))).min();
     let (_, server) = best.ok_or(NoCandidate::NobodyEligible)?;
     let set = all.get(server).cloned().unwrap_or_default();
-    let loss = loss(ballot, &set, leading.1);
-    allowed(ballot, Chosen { server: server.clone(), set, catch_up: None, loss }, accept)
+    let loss = loss(input, &set, leading.1);
+    allowed(input, Chosen { server: server.clone(), set, catch_up: None, loss }, accept)
 }
 
 /// Returns why the requested server cannot be promoted, regardless of what the other replicas have.
-fn unfit(
-    ballot: &SelectionInput<'_>,
-    exclusions: &BTreeMap<ServerAddr, String>,
-    wanted: &ServerAddr,
-) -> Option<String> {
+fn unfit(input: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>, wanted: &ServerAddr) -> Option<String> {
     let absent = || {
-        ballot
+        input
             .absent
             .get(wanted)
             .cloned()
             .unwrap_or_else(|| "the server is not a direct replica of the old primary".to_owned())
     };
-    exclusions.get(wanted).cloned().or_else(|| (!ballot.replicas.contains_key(wanted)).then(absent))
+    exclusions.get(wanted).cloned().or_else(|| (!input.replicas.contains_key(wanted)).then(absent))
 }
 
 /// Returns the server with the largest GTID set, preferring an eligible server among equal sets. Fails with a suspected
@@ -310,22 +305,22 @@ fn most_advanced_eligible<'a>(
 /// 8. Server version, oldest first.
 type Rank = ((bool, bool), bool, PromotionRule, usize, bool, bool, u64, usize, (u16, u16, u16));
 
-fn rank(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
-    let seen = ballot.replicas.get(addr)?;
-    let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
-    let own = facts_of(addr, Some(seen), ballot.policy);
+fn rank(input: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
+    let seen = input.replicas.get(addr)?;
+    let old = facts_of(input.old_primary, input.old, input.policy);
+    let own = facts_of(addr, Some(seen), input.policy);
     let unapplied = seen.total().subtract(&seen.executed).count();
-    let rule = rule_of(addr, seen, ballot.policy);
-    let fresh = !ballot.chosen_before.contains(&seen.identity.uuid);
+    let rule = rule_of(addr, seen, input.policy);
+    let fresh = !input.chosen_before.contains(&seen.identity.uuid);
     let idle = fresh || seen.semi_sync.source.as_ref().is_none_or(|source| source.waiting == 0);
     let (zone, region) = (own.zone != old.zone, own.region != old.region);
     let is_lost = |(other, replica): &(&ServerAddr, &Observation)| {
-        lacks_logs(replica, seen) && works(ballot.policy, other, replica)
+        lacks_logs(replica, seen) && works(input.policy, other, replica)
     };
-    let lost = ballot.replicas.iter().filter(is_lost).count();
+    let lost = input.replicas.iter().filter(is_lost).count();
     let strands =
         |(other, replica): &(&ServerAddr, &Observation)| *other != addr && incompatibility(replica, seen).is_some();
-    let stranded = ballot.replicas.iter().filter(strands).count();
+    let stranded = input.replicas.iter().filter(strands).count();
     Some(((idle, fresh), handicap(seen), rule, stranded, zone, region, unapplied, lost, seen.identity.version.number))
 }
 

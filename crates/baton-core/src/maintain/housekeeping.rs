@@ -48,7 +48,7 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary_addr));
     let others =
         snapshot.servers.iter().filter(|(addr, _)| *addr != primary_addr && !policy.maintenance.contains(*addr));
-    let duty = |addr: &ServerAddr, seen: &Observation| {
+    let planned = |addr: &ServerAddr, seen: &Observation| {
         let of_record =
             promoted.and_then(|record| after_failover(snapshot, policy, record, (addr, seen), (primary_addr, primary)));
         let repoints = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
@@ -57,23 +57,23 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
     // comes back.
     let allowed =
-        |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none() || duty.action == Action::Fence;
-    let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(allowed);
+        |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none() || planned.action == Action::Fence;
+    let due = others.filter_map(|(addr, state)| planned(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
     let mut more = semi_sync::plan(snapshot, policy).duties;
     if policy.may_release_commits() {
         more.extend(admission::due(snapshot, policy, primary_addr, primary));
         more.extend(unacknowledged::due(snapshot, policy, primary_addr, primary));
     }
-    for duty in more {
-        if due.iter().all(|other| other.server != duty.server) {
-            due.push(duty);
+    for planned in more {
+        if due.iter().all(|other| other.server != planned.server) {
+            due.push(planned);
         }
     }
     // Actions on outside feeds (replication from outside the cluster) and on scheduled events go first. They back off
     // by themselves, and a feed can keep an old primary from rejoining.
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
-    moves.retain(|duty| !due.iter().any(|other| other.server == duty.server && other.action == Action::Fence));
+    moves.retain(|planned| !due.iter().any(|other| other.server == planned.server && other.action == Action::Fence));
     moves.extend(due);
     moves
 }

@@ -162,10 +162,10 @@ mod tests {
         let mut snapshot = cluster.look();
         snapshot.adopt(&[addr("p"), addr("r1"), addr("r2")]);
         let mut repairs = find(&snapshot, &Topology::of(&snapshot), &policy, None);
-        assert!(repairs.due.iter().all(|duty| duty.server == addr("r1")), "{repairs:?}");
+        assert!(repairs.due.iter().all(|planned| planned.server == addr("r1")), "{repairs:?}");
         match repairs.reasons.remove(&addr("r1")) {
             Some(reason) => Err(reason),
-            None => Ok(repairs.due.pop().map(|duty| duty.action)),
+            None => Ok(repairs.due.pop().map(|planned| planned.action)),
         }
     }
 

@@ -115,7 +115,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     let durability = Durability::found(snapshot, primary);
     let old = snapshot.last(primary);
     let replicas = arrived(snapshot, primary);
-    let ballot = SelectionInput {
+    let input = SelectionInput {
         old_primary: primary,
         old_uuid: old.map(|seen| seen.identity.uuid.as_str()),
         old,
@@ -130,7 +130,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         lossless: durability.lossless,
     };
     let hangs = |chosen: &Chosen| too_few(chosen, snapshot, &replicas, &durability, policy).is_some();
-    let (decision, _) = candidate::decide_acked(&ballot, hangs);
+    let (decision, _) = candidate::decide_acked(&input, hangs);
     let trusted = trusted_replicas(snapshot, replicas.keys());
     let lost: Vec<_> = replicas.keys().filter(|addr| !trusted.contains(addr)).collect();
     let fence = durability.fenced_by(trusted.iter().copied());

@@ -89,14 +89,14 @@ mod tests {
     fn simulated_death_gives_the_same_analyses_as_a_real_one() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
-        let foretold = after(&cluster.look(), &addr("p"));
+        let predicted = after(&cluster.look(), &addr("p"));
         cluster.fail("p", FailureKind::Refused);
         ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
         cluster.look();
         let happened = cluster.look();
-        assert_eq!(found(&foretold), found(&happened));
-        assert_eq!(found(&foretold)[0], (Code::DeadPrimary, "p".to_owned()));
-        assert!(analyse(&foretold, &policy())[0].calls_for_failover());
+        assert_eq!(found(&predicted), found(&happened));
+        assert_eq!(found(&predicted)[0], (Code::DeadPrimary, "p".to_owned()));
+        assert!(analyse(&predicted, &policy())[0].calls_for_failover());
     }
 
     #[test]

@@ -147,11 +147,11 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         self.recovery.missing.interrupted = None;
         let record = machine.record().clone();
-        match Runner::start(Arc::clone(&self.world), machine) {
+        match Runner::start(Arc::clone(&self.ports), machine) {
             Ok(runner) => self.recovery.execution = Execution::Running(Box::new(runner)),
             Err(error) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
-                self.requests.ended(&record, self.world.now());
+                self.requests.ended(&record, self.ports.now());
             }
         }
     }
@@ -190,7 +190,7 @@ impl<W: ClusterPorts> Cluster<W> {
             server = %record.old_primary,
             "resuming an unfinished recovery"
         );
-        let times = (since, self.world.wall_ms());
+        let times = (since, self.ports.wall_ms());
         let mut machine = Machine::resume(record, &self.snapshot, &self.desired.policy, &self.executor, times);
         self.reassign_job(&mut machine);
         self.launch(machine);
@@ -257,14 +257,14 @@ impl<W: ClusterPorts> Cluster<W> {
         if let Some(runner) = self.recovery.take_runner() {
             self.remember_interrupted(&runner);
         }
-        self.recovery.not_before = self.world.now().plus_ms(GAP_MS);
+        self.recovery.not_before = self.ports.now().plus_ms(GAP_MS);
     }
 
     fn recovery_finished(&mut self) {
         let Some(runner) = self.recovery.take_runner() else {
             return;
         };
-        let (record, now) = (runner.record().clone(), self.world.now());
+        let (record, now) = (runner.record().clone(), self.ports.now());
         self.history.unfinished = None;
         self.history.hold = None;
         let left = runner.is_delegated();

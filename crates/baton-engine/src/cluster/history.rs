@@ -53,13 +53,13 @@ impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn receive_history(&mut self, mut read: History) {
         let epoch = self.history.last.as_ref().map(|last| last.epoch);
         let lost: Vec<_> = self.history.last.iter().flat_map(left_behind).cloned().collect();
-        self.requests.read(std::mem::take(&mut read.requests), self.world.now());
+        self.requests.read(std::mem::take(&mut read.requests), self.ports.now());
         read.last.iter_mut().for_each(|last| self.keep_addresses(last));
         let (missing, unfinished) = (self.missing_unfinished(&read), self.history.unfinished.take());
         let ended = |past: &&Past| past.phase.finished() && past.phase.promoted();
         let known: BTreeSet<_> = self.history.past.iter().filter(ended).map(|past| past.name.clone()).collect();
         let unseen = read.past.iter().filter(ended).any(|past| !known.contains(&past.name));
-        let now = self.world.now();
+        let now = self.ports.now();
         self.recovery.missing.since = missing.is_some().then(|| self.recovery.missing.since.unwrap_or(now));
         self.history.renew(read, now.since_ms(self.reads.read_at));
         self.reads.read_at = now;
@@ -71,7 +71,7 @@ impl<W: ClusterPorts> Cluster<W> {
         if (unfinished.is_some() || unseen) && self.history.unfinished.is_none() {
             self.other_recovery_ended();
         }
-        self.track_hold(self.world.now());
+        self.track_hold(self.ports.now());
         let promoted =
             self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && !self.recovery.is_running());
         self.adopt_promoted(promoted.and_then(|last| last.new_primary.clone()));
@@ -81,7 +81,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Notes that another process's recovery has ended. A server that was read-only during it may be writable now,
     /// although no probe shows that yet.
     pub(super) fn other_recovery_ended(&mut self) {
-        let now = self.world.now();
+        let now = self.ports.now();
         self.history.unfinished = None;
         self.reads.settled_at = now;
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
@@ -103,10 +103,10 @@ impl<W: ClusterPorts> Cluster<W> {
 
     pub(super) fn read_all_records(&mut self, now: Mono, epoch: Epoch) {
         self.recovery.begin_claim(now);
-        let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
+        let (ports, executor) = (Arc::clone(&self.ports), self.executor.clone());
         let name = record_name(&self.key.name, epoch);
         let read = async move {
-            let read = match world.history().await {
+            let read = match ports.history().await {
                 Ok(read) => read,
                 Err(error) => return Completion::Read(epoch, Err(error)),
             };
@@ -118,7 +118,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
             // Leadership may have ended during the read. A former leader must not take a MysqlFailover record from the
             // current one.
-            if world.leader_until().is_none_or(|until| until <= world.now()) {
+            if ports.leader_until().is_none_or(|until| until <= ports.now()) {
                 return Completion::Read(
                     epoch,
                     Err(JournalError::Unavailable("this operator replica may no longer hold the Lease".to_owned())),
@@ -126,7 +126,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
             // The list may be stale, so take over the MysqlFailover record by name. This fails if the record does not
             // exist.
-            let found = world.claim(&name, &executor, None).await.ok();
+            let found = ports.claim(&name, &executor, None).await.ok();
             Completion::Read(epoch, Ok(Box::new((read, found))))
         };
         self.background.push(read.boxed());

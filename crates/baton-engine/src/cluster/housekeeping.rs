@@ -118,11 +118,11 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Starts the housekeeping actions that can start now. The next reconcile pass plans the others again.
     pub(super) fn start_housekeeping(&mut self, now: Mono, until: Mono, duties: Vec<PlannedAction>) {
         self.actions.backoff.retain(|_, until| *until > now);
-        for duty in duties {
-            let backs_off = self.actions.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
-            let waits = backs_off || reconnects(&duty.action) && self.actions.reconnecting.is_some();
-            if self.is_free(&duty.server, now) && !waits && self.reserve_connections(&duty) {
-                self.start_action(now, until, duty);
+        for planned in duties {
+            let backs_off = self.actions.backoff.contains_key(&(planned.server.clone(), planned.action.name()));
+            let waits = backs_off || reconnects(&planned.action) && self.actions.reconnecting.is_some();
+            if self.is_free(&planned.server, now) && !waits && self.reserve_connections(&planned) {
+                self.start_action(now, until, planned);
             }
         }
     }
@@ -130,29 +130,29 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Starts the replica repairs that the spec enables. Repairs have the lowest priority: `free` is true if nothing
     /// more urgent is going on.
     pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<PlannedAction>) {
-        for duty in self.actions.repairs.allowed(now, due) {
-            if free && self.is_free(&duty.server, now) {
-                if self.actions.repairs.tried(now, &duty.server) {
+        for planned in self.actions.repairs.allowed(now, due) {
+            if free && self.is_free(&planned.server, now) {
+                if self.actions.repairs.tried(now, &planned.server) {
                     tracing::warn!(
                         cluster = %self.key,
-                        server = %duty.server,
+                        server = %planned.server,
                         "starting the last attempt to repair the replica before repairs back off"
                     );
                 }
-                self.start_action(now, until, duty);
+                self.start_action(now, until, planned);
             }
         }
     }
 
     /// Counts a planned increase of a primary's `max_connections`, and returns whether the total stays within
     /// `CONNECTIONS_ADDED_MAX`. Returns true for any other action.
-    fn reserve_connections(&mut self, duty: &PlannedAction) -> bool {
-        let Action::AllowConnections { more } = duty.action else { return true };
-        let before = self.actions.connections_added.take().filter(|(server, _)| *server == duty.server);
+    fn reserve_connections(&mut self, planned: &PlannedAction) -> bool {
+        let Action::AllowConnections { more } = planned.action else { return true };
+        let before = self.actions.connections_added.take().filter(|(server, _)| *server == planned.server);
         let before = before.map_or(0, |(_, before)| before);
         let total = before.saturating_add(more);
         let within_limit = total <= CONNECTIONS_ADDED_MAX;
-        self.actions.connections_added = Some((duty.server.clone(), if within_limit { total } else { before }));
+        self.actions.connections_added = Some((planned.server.clone(), if within_limit { total } else { before }));
         within_limit
     }
 
@@ -164,8 +164,8 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     /// Starts one action on a server in the background. Leadership is guaranteed up to the time `until`.
-    pub(super) fn start_action(&mut self, now: Mono, until: Mono, duty: PlannedAction) {
-        let PlannedAction { server, action, reason } = duty;
+    pub(super) fn start_action(&mut self, now: Mono, until: Mono, planned: PlannedAction) {
+        let PlannedAction { server, action, reason } = planned;
         if reconnects(&action) {
             self.actions.reconnecting = Some(server.clone());
         }
@@ -185,13 +185,13 @@ impl<W: ClusterPorts> Cluster<W> {
             reason,
             "running an action on the server"
         );
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         // The action must end before the next leader can start acting.
         let budget_ms = ACTION_TIMEOUT_MS.min(until.since_ms(now));
         let act = async move {
             // Time for which this process was paused counts against the timeout.
-            let late_ms = world.now().since_ms(now);
-            let result = world.act(&server, action, budget_ms.saturating_sub(late_ms)).await;
+            let late_ms = ports.now().since_ms(now);
+            let result = ports.act(&server, action, budget_ms.saturating_sub(late_ms)).await;
             Completion::Action(server, backoff, result)
         };
         self.actions.running = self.actions.running.saturating_add(1);

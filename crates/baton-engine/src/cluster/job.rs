@@ -47,7 +47,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         let by_job = self.desired.policy.failover.by_job;
         let when = if by_job && machine.record_suffices_for_job() { When::AtOnce } else { When::Writable };
-        match self.world.job_for(&machine.record().record, request) {
+        match self.ports.job_for(&machine.record().record, request) {
             Some(name) => machine.hand_off_to(name, when),
             None if by_job => {
                 machine.record_mut().job = Some(JobRecord { name: String::new(), problem: NO_JOBS.to_owned() });
@@ -60,7 +60,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// names may still be usable.
     pub(super) fn reassign_job(&self, machine: &mut Machine) {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
-        let jobs = self.world.job_for(&machine.record().record, "").is_some();
+        let jobs = self.ports.job_for(&machine.record().record, "").is_some();
         if let Some(JobRecord { name, .. }) = job.filter(|_| jobs) {
             let untouched = machine.record().phase == Phase::Pending && machine.record_suffices_for_job();
             let untouched = untouched && self.desired.policy.failover.by_job;
@@ -75,7 +75,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// reserved for a Job.
     pub(super) fn missing_unfinished(&self, read: &History) -> Option<(String, Option<JobReservation>)> {
         let (record, hold) = (self.history.unfinished.as_ref()?, &self.history.hold);
-        let stays = !is_listed(record, read) && (hold.is_some() || self.world.leader_until().is_some());
+        let stays = !is_listed(record, read) && (hold.is_some() || self.ports.leader_until().is_some());
         stays.then(|| (record.clone(), hold.clone()))
     }
 
@@ -141,14 +141,14 @@ impl<W: ClusterPorts> Cluster<W> {
             return;
         }
         self.recovery.begin_claim(now);
-        let (world, executor, key) = (Arc::clone(&self.world), self.executor.clone(), self.key.clone());
+        let (ports, executor, key) = (Arc::clone(&self.ports), self.executor.clone(), self.key.clone());
         let claim = async move {
-            let error = match world.claim(&record, &executor, hold.as_ref()).await {
+            let error = match ports.claim(&record, &executor, hold.as_ref()).await {
                 Ok(recovery) => return Completion::Claim(Ok(Box::new(recovery))),
                 Err(error) => error,
             };
             // The MysqlFailover record may have been deleted, or changed because its Job renewed the executor lease.
-            match world.history().await {
+            match ports.history().await {
                 Ok(read) if matches!(error, JournalError::Lost(_)) || is_listed(&record, &read) => {
                     tracing::warn!(
                         cluster = %key,
@@ -177,7 +177,7 @@ impl<W: ClusterPorts> Cluster<W> {
         self.history.unfinished = Some(record.record.clone());
         self.history.hold =
             Some(JobReservation { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });
-        self.track_hold(self.world.now());
+        self.track_hold(self.ports.now());
     }
 }
 

@@ -27,7 +27,7 @@ impl<W: ClusterPorts> Cluster<W> {
             return;
         }
         if !matches!(self.recovery.permit, PermitState::Held(..)) {
-            match self.world.turn(&self.key, self.desired.policy.failover.priority, now) {
+            match self.ports.turn(&self.key, self.desired.policy.failover.priority, now) {
                 Some(turn) => self.recovery.permit = PermitState::Held(turn, now),
                 None => {
                     if !matches!(self.recovery.permit, PermitState::Waiting) {

@@ -30,7 +30,7 @@ pub(super) trait MaintenanceTask: Sized {
 
     /// Returns a future that persists the maintenance task's current state. Its result must reach
     /// [`Driver::persisted`].
-    fn persist<W: ClusterPorts>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion>;
+    fn persist<W: ClusterPorts>(&self, write: Write, ports: Arc<W>) -> BoxFuture<'static, Completion>;
 
     /// Returns the status write that must precede the `planned` actions, if any. That is the outcome if the maintenance
     /// task has finished.
@@ -174,22 +174,22 @@ impl<W: ClusterPorts> Cluster<W> {
         task: &mut impl MaintenanceTask,
         planned: Vec<PlannedAction>,
     ) {
-        for duty in planned {
-            if self.is_free(&duty.server, now) {
-                task.action_started(now, &duty.server, duty.action.clone());
-                self.start_action(now, until, duty);
+        for action in planned {
+            if self.is_free(&action.server, now) {
+                task.action_started(now, &action.server, action.action.clone());
+                self.start_action(now, until, action);
             }
         }
     }
 
     pub(super) fn persist_start<T: MaintenanceTask>(&mut self, task: Box<T>) {
-        self.background.push(task.persist(Write::Start, Arc::clone(&self.world)));
+        self.background.push(task.persist(Write::Start, Arc::clone(&self.ports)));
         T::driver(self).stage = Stage::Starting(task);
     }
 
     /// Persists the outcome of a maintenance task. `since` is the time of the first attempt.
     pub(super) fn persist_outcome<T: MaintenanceTask>(&mut self, task: Box<T>, since: Mono) {
-        self.background.push(task.persist(Write::Outcome, Arc::clone(&self.world)));
+        self.background.push(task.persist(Write::Outcome, Arc::clone(&self.ports)));
         T::driver(self).stage = Stage::Finishing { task, since, retry_at: None };
     }
 }

@@ -73,7 +73,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// recreated.
     pub(super) fn recreate_record(&mut self, now: Mono, record: &str, read: &History) -> bool {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
-        let leads = self.world.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();
+        let leads = self.ports.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();
         let interrupted = self
             .recovery
             .missing
@@ -87,9 +87,9 @@ impl<W: ClusterPorts> Cluster<W> {
             "recreating the deleted MysqlFailover, because its recovery is too far along to be abandoned"
         );
         self.recovery.begin_claim(now);
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         let begin = async move {
-            match world.begin(&halfway).await {
+            match ports.begin(&halfway).await {
                 // A veto is ignored, because the hooks already ran before the recovery changed any server.
                 Ok(()) | Err(JournalError::Vetoed(_)) => Completion::Claim(Ok(halfway)),
                 Err(error) => Completion::Claim(Err(error)),
@@ -109,7 +109,7 @@ impl<W: ClusterPorts> Cluster<W> {
             .interrupted
             .take()
             .filter(|interrupted| interrupted.record == record && interrupted.epoch >= newest);
-        let until = self.world.leader_until().filter(|until| *until > now && read.unfinished.is_none());
+        let until = self.ports.leader_until().filter(|until| *until > now && read.unfinished.is_none());
         let Some((interrupted, until)) = interrupted.zip(until) else { return };
         for server in interrupted.stopped {
             if !self.desired.policy.rebuilding.contains(&server) {

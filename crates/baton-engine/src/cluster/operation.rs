@@ -29,9 +29,9 @@ impl MaintenanceTask for OperationRun {
         &mut cluster.operations.driver
     }
 
-    fn persist<W: ClusterPorts>(&self, _: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
+    fn persist<W: ClusterPorts>(&self, _: Write, ports: Arc<W>) -> BoxFuture<'static, Completion> {
         let report = self.report();
-        async move { Completion::Operation(world.report(&report).await) }.boxed()
+        async move { Completion::Operation(ports.report(&report).await) }.boxed()
     }
 
     fn required_write(&self, planned: &[PlannedAction]) -> Option<Write> {

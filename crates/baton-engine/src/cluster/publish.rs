@@ -44,24 +44,24 @@ impl<W: ClusterPorts> Cluster<W> {
             age_ms => changed || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
         };
         if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
-            let picture = self.shared_state();
-            self.outputs.picture.send_replace(Some(picture));
+            let cluster_state = self.shared_state();
+            self.outputs.picture.send_replace(Some(cluster_state));
         }
     }
 
     fn shared_state(&mut self) -> Arc<ClusterState> {
-        let picture = self.cached_state.take().unwrap_or_else(|| Arc::new(self.picture()));
-        Arc::clone(self.cached_state.insert(picture))
+        let cluster_state = self.cached_state.take().unwrap_or_else(|| Arc::new(self.cluster_state()));
+        Arc::clone(self.cached_state.insert(cluster_state))
     }
 
-    fn picture(&self) -> ClusterState {
+    fn cluster_state(&self) -> ClusterState {
         let view = self.outputs.view.borrow().clone();
         let known = &self.history;
         let history = History {
             past: known.past.clone(),
             unfinished: known.unfinished.clone(),
             last: known.last.clone(),
-            relocations: self.relocations.known(&known.relocations, self.world.now()),
+            relocations: self.relocations.known(&known.relocations, self.ports.now()),
             ..History::default()
         };
         ClusterState::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)

@@ -43,12 +43,12 @@ impl MaintenanceTask for RelocationRun {
         &mut cluster.relocations.driver
     }
 
-    fn persist<W: ClusterPorts>(&self, write: Write, world: Arc<W>) -> BoxFuture<'static, Completion> {
+    fn persist<W: ClusterPorts>(&self, write: Write, ports: Arc<W>) -> BoxFuture<'static, Completion> {
         let record = self.record().clone();
         let persist = async move {
             let result = match write {
-                Write::Start => world.begin(&record).await,
-                Write::Outcome => world.save(&record).await,
+                Write::Start => ports.begin(&record).await,
+                Write::Outcome => ports.save(&record).await,
             };
             Completion::Relocation(write, result)
         };
@@ -154,10 +154,10 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     fn take_over(&mut self, record: String) {
-        let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
+        let (ports, executor) = (Arc::clone(&self.ports), self.executor.clone());
         self.relocations.driver.stage = Stage::Claiming;
         let claim =
-            async move { Completion::RelocationClaim(world.claim(&record, &executor, None).await.map(Box::new)) };
+            async move { Completion::RelocationClaim(ports.claim(&record, &executor, None).await.map(Box::new)) };
         self.background.push(claim.boxed());
     }
 
@@ -171,10 +171,10 @@ impl<W: ClusterPorts> Cluster<W> {
             Ok(record) if record.phase.finished() => self.relocation_ended(now, &record),
             // Begin again, because it is unknown whether the hooks that can veto the relocation have finished.
             Ok(record) if record.phase == Phase::Pending => {
-                self.begin_relocation(RelocationRun::resume(*record, now, self.world.wall_ms()));
+                self.begin_relocation(RelocationRun::resume(*record, now, self.ports.wall_ms()));
             }
             Ok(record) => {
-                let mut relocation = RelocationRun::resume(*record, now, self.world.wall_ms());
+                let mut relocation = RelocationRun::resume(*record, now, self.ports.wall_ms());
                 relocation.recorded(now);
                 self.relocations.driver.stage = Stage::Running(Box::new(relocation));
             }

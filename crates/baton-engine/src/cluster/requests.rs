@@ -74,7 +74,7 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     pub(super) fn refuse_taken(&mut self, request: Request, reason: String) {
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         let refuse = async move {
             let result = match request.switchover {
                 Some(_) => {
@@ -82,9 +82,9 @@ impl<W: ClusterPorts> Cluster<W> {
                     // can also be refused because other work is in progress.
                     let own = request.problem.as_ref().filter(|(_, problem)| *problem == reason);
                     let check = own.map_or(switchover::IDLE, |(check, _)| *check);
-                    world.checked(&request, Checked::refused(check, &reason)).await.map(drop)
+                    ports.checked(&request, Checked::refused(check, &reason)).await.map(drop)
                 }
-                None => world.refuse(&request.record, &reason).await,
+                None => ports.refuse(&request.record, &reason).await,
             };
             Completion::Refused(Box::new(request), reason, result)
         };
@@ -115,9 +115,9 @@ impl<W: ClusterPorts> Cluster<W> {
 
     /// Persists the outcome of a switchover's checks.
     fn persist_checks(&mut self, request: Request, checked: Checked) {
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         let write = async move {
-            let result = world.checked(&request, checked).await;
+            let result = ports.checked(&request, checked).await;
             Completion::Checked(Box::new(request), Box::new(result))
         };
         self.background.push(write.boxed());
@@ -125,7 +125,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
     /// Handles the result of persisting a switchover's checks, and starts the switchover if all of them passed.
     pub(super) fn checks_persisted(&mut self, request: &Request, result: Result<Checked, JournalError>) {
-        let now = self.world.now();
+        let now = self.ports.now();
         let name = &request.record;
         let checked = match result {
             Ok(checked) => checked,
@@ -266,7 +266,7 @@ impl<W: ClusterPorts> Cluster<W> {
                     %error,
                     "failed to persist the refusal of the request; retrying"
                 );
-                self.requests.retry_later(&request.uid, self.world.now());
+                self.requests.retry_later(&request.uid, self.ports.now());
             }
         }
     }

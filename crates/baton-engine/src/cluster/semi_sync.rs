@@ -43,9 +43,9 @@ impl<W: ClusterPorts> Cluster<W> {
         // Keep a replica on which an action has started to enable semi-sync again since `to` was computed.
         let known = from.iter().filter(|from| from.source == to.source).flat_map(|from| &from.ackers);
         to.ackers.extend(known.filter(|addr| self.snapshot.ledger.beginning.get(*addr) == Some(&None)).cloned());
-        let world = Arc::clone(&self.world);
+        let ports = Arc::clone(&self.ports);
         let write = async move {
-            let result = world.members(from.as_ref(), &to).await;
+            let result = ports.members(from.as_ref(), &to).await;
             Completion::Members(to, result)
         };
         self.background.push(write.boxed());
@@ -88,7 +88,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 // Fall back to the semi-sync replicas from the last read. If that set is stale, the watch delivers a
                 // newer one.
                 self.snapshot.ledger.written = None;
-                self.semi_sync.write = WriteState::Failed(self.world.now().plus_ms(RETRY_MS));
+                self.semi_sync.write = WriteState::Failed(self.ports.now().plus_ms(RETRY_MS));
                 tracing::warn!(
                     cluster = %self.key,
                     %error,

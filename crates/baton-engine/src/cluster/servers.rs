@@ -34,7 +34,7 @@ impl<W: ClusterPorts> Cluster<W> {
         if let Some(recorded) = &self.desired.workload {
             self.snapshot.workload.restore(recorded);
         }
-        self.snapshot.workload.enter(self.epoch(), self.world.now());
+        self.snapshot.workload.enter(self.epoch(), self.ports.now());
     }
 
     /// Adds every persisted semi-sync replica to the probed servers, even if no responding server reports it.
@@ -99,7 +99,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// servers.
     pub(super) fn rescope(&mut self) {
         if self.snapshot.rescope(&self.desired.policy) {
-            self.world.set_scope(&self.snapshot.scope);
+            self.ports.set_scope(&self.snapshot.scope);
         }
     }
 

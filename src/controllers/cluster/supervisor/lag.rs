@@ -19,8 +19,8 @@ pub(super) async fn measure(registry: ClusterRegistry, metrics: Arc<Metrics>, ke
             Some(handle) => {
                 // If the cluster task is too busy to respond, keep the previous value. Removing the series would reset
                 // the `for` timer of a pending alert.
-                if let Some(picture) = handle.query().await {
-                    metrics.replica_lag(&key, picture.worst_lag());
+                if let Some(state) = handle.query().await {
+                    metrics.replica_lag(&key, state.worst_lag());
                 }
             }
             None => metrics.replica_lag(&key, None),
@@ -52,13 +52,13 @@ mod tests {
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r1").observation.channels[0].seconds_behind = Some(7200);
-        let picture = Arc::new(ClusterState::new(cluster.look(), policy(), History::default(), None));
+        let state = Arc::new(ClusterState::new(cluster.look(), policy(), History::default(), None));
         let (view_sender, view) = watch::channel(None);
         let (queries, mut received) = mpsc::channel::<StateRequest>(4);
         registry.open(&key, ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         tokio::spawn(async move {
             while let Some(ask) = received.recv().await {
-                drop(ask.send(picture.clone()));
+                drop(ask.send(state.clone()));
             }
         });
         let _task = spawn(measure(registry, Arc::clone(&metrics), key));

@@ -31,15 +31,15 @@ pub(super) async fn report(
     history: watch::Receiver<History>,
 ) {
     while next_round(&mut published, ROUND).await {
-        let Some(picture) = published.borrow_and_update().clone() else { continue };
-        let running = picture.view.as_ref().is_some_and(|view| view.recovering.is_some());
+        let Some(state) = published.borrow_and_update().clone() else { continue };
+        let running = state.view.as_ref().is_some_and(|view| view.recovering.is_some());
         let (unfinished, has_work) = {
             let history = history.borrow();
             let operations = history.operations.as_ref().is_some_and(|operations| !operations.is_empty());
             let unfinished = history.unfinished.is_some() || history.relocating.is_some();
             (unfinished, operations || !history.requests.is_empty() || !history.past.is_empty())
         };
-        let footprint = Footprint::of(&picture.snapshot, &picture.policy);
+        let footprint = Footprint::of(&state.snapshot, &state.policy);
         owners.report(&key, &Observed { footprint, recovering: running || unfinished, has_work });
     }
 }

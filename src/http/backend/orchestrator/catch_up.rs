@@ -25,8 +25,8 @@ impl ClusterHandle {
     }
 
     async fn has_probed(&self, servers: &[ServerAddr], since: Mono) -> bool {
-        let Some(picture) = self.query().await else { return false };
-        let mut probes = servers.iter().filter_map(|addr| picture.snapshot.servers.get(addr)?.answering());
+        let Some(state) = self.query().await else { return false };
+        let mut probes = servers.iter().filter_map(|addr| state.snapshot.servers.get(addr)?.answering());
         probes.all(|seen| seen.began() >= since)
     }
 }

@@ -19,7 +19,7 @@ use crate::{
 #[must_use]
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
     let wanted = analyses.iter().filter(|analysis| analysis.actionable() && analysis.act == Act::RestartReceivers);
-    let allowed = |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none();
+    let allowed = |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none();
     wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(allowed).collect()
 }
 
@@ -64,7 +64,7 @@ mod tests {
         let mut of = |change: fn(&mut Policy)| {
             change(&mut policy);
             let duties = receivers_to_restart(&snapshot, &policy, &analyses);
-            duties.iter().map(|duty| duty.server.clone()).collect::<std::collections::BTreeSet<_>>()
+            duties.iter().map(|planned| planned.server.clone()).collect::<std::collections::BTreeSet<_>>()
         };
         assert_eq!(of(|_| {}), [addr("r1"), addr("r2")].into());
         assert_eq!(of(|policy| assert!(policy.rebuilding.insert(addr("r1")))), [addr("r2")].into());

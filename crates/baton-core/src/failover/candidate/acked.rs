@@ -9,16 +9,16 @@ const TRIED_MAX: usize = 8;
 ///
 /// If commits would hang for lack of ACKs on every candidate tried, returns the first decision and `true`.
 #[must_use]
-pub fn decide_acked(ballot: &SelectionInput<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
-    let first = decide(ballot);
+pub fn decide_acked(input: &SelectionInput<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
+    let first = decide(input);
     let mut last = match &first.outcome {
         Ok(chosen) if hangs(chosen) => chosen.server.clone(),
         _ => return (first, false),
     };
-    let mut skipped = ballot.rejected.clone();
+    let mut skipped = input.rejected.clone();
     for _ in 1..TRIED_MAX {
         skipped.insert(last, "too few semi-sync replicas would be left if this server were promoted".to_owned());
-        let next = decide(&SelectionInput { rejected: &skipped, ..*ballot });
+        let next = decide(&SelectionInput { rejected: &skipped, ..*input });
         last = match &next.outcome {
             Ok(chosen) if hangs(chosen) => chosen.server.clone(),
             Ok(_) => return (next, false),

@@ -19,15 +19,15 @@ const PREFERRED_MS: u64 = 3000;
 /// `complete` lists the eligible servers that have every transaction. `leading` is the most advanced server, and `set`
 /// is its GTID set.
 pub(super) fn catch_up_candidate(
-    ballot: &SelectionInput<'_>,
+    input: &SelectionInput<'_>,
     all: &BTreeMap<&ServerAddr, GtidSet>,
     eligible: &BTreeSet<&ServerAddr>,
     complete: &[&ServerAddr],
     (leading, set): (&ServerAddr, &GtidSet),
 ) -> Option<Chosen> {
-    let from = ballot.replicas.get(leading).filter(|_| can_be_source(ballot, leading))?;
+    let from = input.replicas.get(leading).filter(|_| can_be_source(input, leading))?;
     let can = |addr: &&ServerAddr| {
-        let seen = ballot.replicas.get(*addr);
+        let seen = input.replicas.get(*addr);
         let missing = all.get(*addr).map(|own| set.subtract(own)).unwrap_or_default();
         // A replica discards events with its own `server_id`, so it cannot get back transactions that it wrote itself.
         let takes = |seen: &Observation| {
@@ -36,36 +36,36 @@ pub(super) fn catch_up_candidate(
         !missing.is_empty() && seen.is_some_and(takes)
     };
     let able = eligible.iter().copied().filter(can);
-    let best = match ballot.wanted {
+    let best = match input.wanted {
         Some(wanted) => able.into_iter().find(|addr| *addr == wanted)?,
-        None => able.filter_map(|addr| Some((rank(ballot, addr)?, addr))).min()?.1,
+        None => able.filter_map(|addr| Some((rank(input, addr)?, addr))).min()?.1,
     };
     let rule =
-        |addr: &ServerAddr| ballot.replicas.get(addr).map(|seen| (handicap(seen), rule_of(addr, seen, ballot.policy)));
+        |addr: &ServerAddr| input.replicas.get(addr).map(|seen| (handicap(seen), rule_of(addr, seen, input.policy)));
     let other = complete.iter().copied().filter_map(rule).min();
     let patience_ms = match other {
-        _ if ballot.wanted.is_some() => None,
+        _ if input.wanted.is_some() => None,
         None => None,
         Some(other) if rule(best)? < other => Some(PREFERRED_MS),
         Some(_) => return None,
     };
-    let loss = loss(ballot, set, set);
+    let loss = loss(input, set, set);
     let catch_up = Some(CatchUp { from: leading.clone(), patience_ms });
     (!matches!(loss, Loss::AtLeast(_))).then(|| Chosen { server: best.clone(), set: set.clone(), catch_up, loss })
 }
 
 /// Checks whether a replica can be a catch-up source: it can pass on all its transactions, and none of them is errant.
-fn can_be_source(ballot: &SelectionInput<'_>, addr: &ServerAddr) -> bool {
-    let Some(seen) = ballot.replicas.get(addr) else { return false };
+fn can_be_source(input: &SelectionInput<'_>, addr: &ServerAddr) -> bool {
+    let Some(seen) = input.replicas.get(addr) else { return false };
     let applies =
         seen.channels.iter().all(|channel| channel.applier_error.is_none() || channel.drained(&seen.executed));
     let delayed = seen.channels.iter().any(|channel| channel.delay_s > 0 || channel.filtered);
     seen.identity.version.flavor == Flavor::MySql
         && seen.settings.log_bin
         && seen.settings.log_replica_updates
-        && !ballot.rejected.contains_key(addr)
+        && !input.rejected.contains_key(addr)
         && applies
         && !delayed
         && !seen.is_multi_source()
-        && errant(ballot, addr, seen).is_empty()
+        && errant(input, addr, seen).is_empty()
 }

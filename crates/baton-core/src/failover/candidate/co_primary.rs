@@ -8,11 +8,11 @@ use crate::model::{id::ServerAddr, observation::Observation};
 
 /// Restricts `pool` to the writable co-primary, if there is one. Fails if that server cannot be chosen.
 pub(super) fn narrow<'a>(
-    ballot: &SelectionInput<'a>,
+    input: &SelectionInput<'a>,
     pool: Vec<&'a ServerAddr>,
 ) -> Result<Vec<&'a ServerAddr>, NoCandidate> {
-    match find_writable(ballot).map(|(writable, _)| writable) {
-        Some(writable) if !pool.contains(&writable) || ballot.wanted.is_some_and(|wanted| wanted != writable) => {
+    match find_writable(input).map(|(writable, _)| writable) {
+        Some(writable) if !pool.contains(&writable) || input.wanted.is_some_and(|wanted| wanted != writable) => {
             Err(NoCandidate::CoPrimary(writable.clone()))
         }
         Some(writable) => Ok(vec![writable]),
@@ -21,14 +21,14 @@ pub(super) fn narrow<'a>(
 }
 
 /// Checks that no co-primary other than `server` is writable.
-pub(super) fn allows(ballot: &SelectionInput<'_>, server: &ServerAddr) -> bool {
-    find_writable(ballot).is_none_or(|(writable, _)| writable == server)
+pub(super) fn allows(input: &SelectionInput<'_>, server: &ServerAddr) -> bool {
+    find_writable(input).is_none_or(|(writable, _)| writable == server)
 }
 
 /// Returns the replica that the old primary replicated from, if that replica is writable.
-pub(super) fn find_writable<'a>(ballot: &SelectionInput<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
-    let followed = &ballot.old.filter(|old| !old.channels.is_empty())?.channels;
-    ballot.replicas.iter().find(|(addr, seen)| {
+pub(super) fn find_writable<'a>(input: &SelectionInput<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
+    let followed = &input.old.filter(|old| !old.channels.is_empty())?.channels;
+    input.replicas.iter().find(|(addr, seen)| {
         let names = |uuid: &String| *uuid == seen.identity.uuid;
         let is = followed.iter().any(|channel| match &channel.source_uuid {
             Some(uuid) => names(uuid),

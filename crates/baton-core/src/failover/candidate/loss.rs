@@ -10,27 +10,27 @@ use crate::{
 ///
 /// A certain loss is allowed only if `accept` is true, which is false by default with semi-sync. A possible loss is
 /// refused only if `failover.dataLoss` is explicitly `Refuse`.
-pub(super) fn allowed(ballot: &SelectionInput<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
+pub(super) fn allowed(input: &SelectionInput<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
     match &chosen.loss {
         Loss::AtLeast(missing) if !accept => Err(NoCandidate::KnownLoss(missing.count())),
-        Loss::Unknown if ballot.policy.failover.data_loss == Some(DataLoss::Refuse) => Err(NoCandidate::MayLose),
+        Loss::Unknown if input.policy.failover.data_loss == Some(DataLoss::Refuse) => Err(NoCandidate::MayLose),
         _ => Ok(chosen),
     }
 }
 
 /// Returns the confirmed commits that a server with `set` lacks, as far as that is known. `leading` is the set of the
 /// most advanced replica.
-pub(super) fn loss(ballot: &SelectionInput<'_>, set: &GtidSet, leading: &GtidSet) -> Loss {
+pub(super) fn loss(input: &SelectionInput<'_>, set: &GtidSet, leading: &GtidSet) -> Loss {
     // A MariaDB primary's position includes commits that still wait for an ACK. With lossless semi-sync, ignore it: the
     // replicas have every confirmed commit.
-    let mariadb = ballot.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);
-    let seen = ballot.old_set.filter(|_| !mariadb || !ballot.lossless).cloned().unwrap_or_default();
+    let mariadb = input.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);
+    let seen = input.old_set.filter(|_| !mariadb || !input.lossless).cloned().unwrap_or_default();
     let missing = seen.union(leading).subtract(set);
     // If every replica has a filter that the old primary was not seen to have, confirmed rows may have been dropped on
     // all of them.
-    let shown = ballot.old.map(|old| old.setup.filters.clone()).unwrap_or_default();
+    let shown = input.old.map(|old| old.setup.filters.clone()).unwrap_or_default();
     let unproven = |seen: &Observation| !seen.filters().beyond(&shown).is_empty();
-    match (missing.is_empty(), ballot.lossless && !ballot.replicas.values().all(unproven)) {
+    match (missing.is_empty(), input.lossless && !input.replicas.values().all(unproven)) {
         (true, true) => Loss::None,
         (true, false) => Loss::Unknown,
         (false, _) => Loss::AtLeast(missing),

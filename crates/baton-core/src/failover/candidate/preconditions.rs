@@ -26,16 +26,16 @@ pub(crate) fn errant_reason(count: u64) -> String {
 }
 
 /// Returns why a server cannot be promoted, or `None` if it can.
-pub(super) fn exclusion(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let rejected = ballot.rejected.get(addr).cloned();
+pub(super) fn exclusion(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let rejected = input.rejected.get(addr).cloned();
     rejected
-        .or_else(|| owned_elsewhere(ballot))
-        .or_else(|| excluded_by_spec(ballot, addr, seen))
+        .or_else(|| owned_elsewhere(input))
+        .or_else(|| excluded_by_spec(input, addr, seen))
         .or_else(|| cannot_be_source(seen).map(str::to_owned))
-        .or_else(|| data_problem(ballot, addr, seen))
-        .or_else(|| cannot_apply(ballot, seen))
-        .or_else(|| lagging(ballot, seen))
-        .or_else(|| location_problem(ballot, addr, seen))
+        .or_else(|| data_problem(input, addr, seen))
+        .or_else(|| cannot_apply(input, seen))
+        .or_else(|| lagging(input, seen))
+        .or_else(|| location_problem(input, addr, seen))
 }
 
 /// Formats the message for a server whose owner lock is held by another `MysqlCluster`.
@@ -47,22 +47,22 @@ pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
     )
 }
 
-fn owned_elsewhere(ballot: &SelectionInput<'_>) -> Option<String> {
+fn owned_elsewhere(input: &SelectionInput<'_>) -> Option<String> {
     // The last probe of a dead primary may be outdated, so a user who names a candidate overrides it.
-    let old = ballot.old.filter(|_| ballot.wanted.is_none()).map(|seen| (ballot.old_primary, seen));
-    let replicas = ballot.replicas.iter().filter(|(_, seen)| seen.outside.channels.is_empty());
+    let old = input.old.filter(|_| input.wanted.is_none()).map(|seen| (input.old_primary, seen));
+    let replicas = input.replicas.iter().filter(|(_, seen)| seen.outside.channels.is_empty());
     old.into_iter().chain(replicas).find_map(|(addr, seen)| Some(other_owner(addr, seen.setup.other_owner?)))
 }
 
-fn excluded_by_spec(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let rule = rule_of(addr, seen, ballot.policy);
+fn excluded_by_spec(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let rule = rule_of(addr, seen, input.policy);
     if rule == PromotionRule::MustNot {
         return Some("the promotion rule is MustNot".to_owned());
     }
     let unknown = rule == PromotionRule::Neutral && seen.facts.promotion_rule.is_none();
     let failed = failed_query(seen, Facts::PROMOTION_RULE).filter(|_| unknown);
     let failed = failed.map(|error| format!("the promotion rule is unknown: {error}"));
-    ballot.policy.exclusion_reason(addr).map(str::to_owned).or(failed)
+    input.policy.exclusion_reason(addr).map(str::to_owned).or(failed)
 }
 
 fn failed_query(seen: &Observation, query: &str) -> Option<String> {
@@ -83,11 +83,11 @@ fn cannot_be_source(seen: &Observation) -> Option<&'static str> {
     }
 }
 
-fn data_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    if holds(Rule::EmptyIsReset) && seen.total().is_empty() && has_transactions(ballot) {
+fn data_problem(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    if holds(Rule::EmptyIsReset) && seen.total().is_empty() && has_transactions(input) {
         return Some(EMPTY.to_owned());
     }
-    let errant = errant(ballot, addr, seen);
+    let errant = errant(input, addr, seen);
     if holds(Rule::ErrantOut) && !errant.is_empty() {
         return Some(errant_reason(errant.count()));
     }
@@ -102,16 +102,16 @@ fn data_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observati
 }
 
 /// Checks whether the cluster has any transaction. Only then is an empty server suspicious.
-fn has_transactions(ballot: &SelectionInput<'_>) -> bool {
-    let old = ballot.old_set.is_some_and(|old| !old.is_empty());
-    old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
+fn has_transactions(input: &SelectionInput<'_>) -> bool {
+    let old = input.old_set.is_some_and(|old| !old.is_empty());
+    old || input.replicas.values().any(|seen| !seen.total().is_empty())
 }
 
 fn drained(seen: &Observation) -> bool {
     seen.channels.iter().all(|channel| channel.drained(&seen.executed))
 }
 
-fn cannot_apply(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
+fn cannot_apply(input: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
     let channel = seen.channels.first()?;
     let discards = seen.identity.version.flavor == Flavor::MariaDb && channel.stopped();
     let reason = match &channel.applier_error {
@@ -121,7 +121,7 @@ fn cannot_apply(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<Strin
         None if discards => {
             "both replication threads are stopped, and MariaDB discards the unapplied relay log when either one starts"
         }
-        None if ballot.policy.promotion.relay_log == RelayLog::Refuse => {
+        None if input.policy.promotion.relay_log == RelayLog::Refuse => {
             "the relay log is not fully applied, and promotion.relayLog is Refuse"
         }
         None => return None,
@@ -129,8 +129,8 @@ fn cannot_apply(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<Strin
     Some(reason.to_owned())
 }
 
-fn lagging(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
-    let max = ballot.policy.promotion.max_lag_s?;
+fn lagging(input: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
+    let max = input.policy.promotion.max_lag_s?;
     match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
         (Some(lag), _) => (lag >= max).then(|| format!("replication lag is at or above promotion.maxLag ({max} s)")),
         (None, Some(error)) => Some(format!("replication lag is unknown, and promotion.maxLag is set: {error}")),
@@ -143,10 +143,10 @@ fn lagging(ballot: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
 
 /// Returns why `promotion.within` excludes a server: it is in another zone or region than the old primary, or a
 /// location is unknown.
-fn location_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
-    let own = facts_of(addr, Some(seen), ballot.policy);
-    let (what, query, old_place, own_place) = match ballot.policy.promotion.within {
+fn location_problem(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let old = facts_of(input.old_primary, input.old, input.policy);
+    let own = facts_of(addr, Some(seen), input.policy);
+    let (what, query, old_place, own_place) = match input.policy.promotion.within {
         Within::Anywhere => return None,
         Within::Region => ("region", Facts::REGION, old.region, own.region),
         Within::Zone => ("zone", Facts::ZONE, old.zone, own.zone),
@@ -164,15 +164,15 @@ fn location_problem(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Obser
         // Neither server has a location, and no location query failed.
         (None, None) if !seen.facts.errors.contains_key(query) => None,
         (_, None) => Some(unknown("the server's", Some(seen))),
-        (None, Some(_)) => Some(unknown("the primary's", ballot.old)),
+        (None, Some(_)) => Some(unknown("the primary's", input.old)),
     }
 }
 
 /// Returns why most of the working replicas could not replicate from a server. This excludes the server only if another
 /// one has all its transactions.
-pub(super) fn too_new(ballot: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
+pub(super) fn too_new(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
     let others =
-        || ballot.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
+        || input.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
     let most = |count: usize| count * 2 > others().count();
     let older = others().filter(|other| other.identity.version.series() < seen.identity.version.series());
     let lower_format = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);

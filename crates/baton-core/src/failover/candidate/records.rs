@@ -11,12 +11,12 @@ use crate::{
 
 /// Returns the verdict for every replica, best first.
 pub(super) fn records(
-    ballot: &SelectionInput<'_>,
+    input: &SelectionInput<'_>,
     exclusions: &BTreeMap<ServerAddr, String>,
     chosen: Option<&ServerAddr>,
 ) -> Vec<CandidateRecord> {
     let of_replica = |(addr, seen): (&ServerAddr, &Observation)| {
-        let rule = rule_of(addr, seen, ballot.policy);
+        let rule = rule_of(addr, seen, input.policy);
         let unapplied = seen.total().subtract(&seen.executed).count();
         let eligible = || format!("promotion rule {rule:?}, {} left to apply", counted(unapplied, "transaction"));
         let (verdict, reason) = match exclusions.get(addr) {
@@ -26,12 +26,12 @@ pub(super) fn records(
         };
         CandidateRecord { server: addr.clone(), verdict, reason }
     };
-    let absent = ballot.absent.iter().map(|(addr, reason)| CandidateRecord {
+    let absent = input.absent.iter().map(|(addr, reason)| CandidateRecord {
         server: addr.clone(),
         verdict: Verdict::Excluded,
         reason: reason.clone(),
     });
-    let mut records: Vec<_> = ballot.replicas.iter().map(of_replica).chain(absent).collect();
+    let mut records: Vec<_> = input.replicas.iter().map(of_replica).chain(absent).collect();
     records.sort_by(|a, b| (a.verdict, &a.server).cmp(&(b.verdict, &b.server)));
     records
 }

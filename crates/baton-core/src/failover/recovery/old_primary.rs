@@ -141,7 +141,7 @@ impl Machine {
     ///
     /// With lossless semi-sync and a stopped quorum, the probe from before fencing is used: a later commit that reached
     /// no replica was never confirmed, so it is no loss. Otherwise the probe taken after a direct fence is the proof.
-    pub(super) fn old_probe_for_ballot(&self) -> (Option<&Observation>, bool) {
+    pub(super) fn old_probe_for_selection(&self) -> (Option<&Observation>, bool) {
         let copied = self.durability.lossless && self.has_fencing_quorum();
         match &self.forced {
             None => (self.old.before_failure.as_ref(), self.durability.lossless),
@@ -157,7 +157,7 @@ impl Machine {
     pub(super) fn old_set(&self) -> Option<&GtidSet> {
         let copied = self.durability.lossless && self.has_fencing_quorum();
         let after = self.forced.as_ref().filter(|_| !copied).and_then(|forced| forced.after.as_ref());
-        let (old, _) = self.old_probe_for_ballot();
+        let (old, _) = self.old_probe_for_selection();
         let probe = || old.map(|probe| &probe.executed);
         after.map(|probe| &probe.executed).or(self.record.old_primary_set.as_ref()).or_else(probe)
     }

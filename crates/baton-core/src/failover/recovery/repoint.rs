@@ -164,7 +164,7 @@ mod tests {
             cluster.snapshot.primary = Some(addr("p"));
             let due = housekeeping::due(&cluster.snapshot, &policy(), Some(&last));
             let repoint = Action::Repoint { source: addr("p"), semi_sync: None };
-            let found = due.iter().any(|duty| duty.server == addr("late") && duty.action == repoint);
+            let found = due.iter().any(|planned| planned.server == addr("late") && planned.action == repoint);
             assert_eq!(found, moved, "{of_p} transactions of the last epoch, pending: {pending}: {due:?}");
         }
     }

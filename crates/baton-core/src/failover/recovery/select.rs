@@ -59,7 +59,7 @@ impl Machine {
         // the `MysqlFailover` record.
         let known = self.chosen_servers().filter_map(|addr| self.record.server_uuids.get(addr));
         let chosen_before = probes.map(|probe| &probe.identity.uuid).chain(known).cloned().collect();
-        let (old, lossless) = self.old_probe_for_ballot();
+        let (old, lossless) = self.old_probe_for_selection();
         let known_uuid = self.record.old_primary_uuid.as_deref();
         let mut trial = None;
         // Each candidate is tried on a copy of the state machine. Without semi-sync no commit can hang, so skip the
@@ -74,7 +74,7 @@ impl Machine {
             (trial.record.new_primary, trial.record.promoted_set) = (server, set);
             trial.commits_would_hang()
         };
-        let ballot = SelectionInput {
+        let input = SelectionInput {
             old_primary: &self.record.old_primary,
             old_uuid: known_uuid.or(old.map(|probe| probe.identity.uuid.as_str())),
             old,
@@ -88,7 +88,7 @@ impl Machine {
             semi_sync: self.durability.wait_count > 0 || self.policy.semi_sync.is_some(),
             lossless,
         };
-        let (decision, hang) = self.run_ballot(&ballot, hangs);
+        let (decision, hang) = self.run_selection(&input, hangs);
         self.record.candidates = decision.candidates;
         if self.revoke_exemptions_if_choice_changed(decision.outcome.as_ref().ok()) {
             self.stop_receivers(gate, effects);
@@ -121,12 +121,12 @@ impl Machine {
     /// No server can catch up from a filtered replica, because it lacks the rows that its filters dropped. If it sends
     /// no semi-sync ACKs, and the stopped semi-sync replicas have every confirmed commit, its additional transactions
     /// were never confirmed. It then counts as a replica that does not respond.
-    pub(super) fn run_ballot(
+    pub(super) fn run_selection(
         &self,
-        ballot: &SelectionInput<'_>,
+        input: &SelectionInput<'_>,
         mut hangs: impl FnMut(&Chosen) -> bool,
     ) -> (Decision, bool) {
-        let first = decide_acked(ballot, &mut hangs);
+        let first = decide_acked(input, &mut hangs);
         // A replica that lost its relay log counts toward the quorum if another replica has what it lost. That could be
         // the filtered replica, so require that none lost data.
         let intact = self.members.values().all(|member| member.forgot.is_none());
@@ -140,10 +140,10 @@ impl Machine {
             // A writable server must stay among the candidates, so that no second server is made writable beside it.
             !acknowledges && !probe.settings.writable() && probe.channels.iter().any(|channel| channel.filtered)
         };
-        let (ignored, replicas): (BTreeMap<_, _>, _) = ballot.replicas.clone().into_iter().partition(ignorable);
-        let mut absent = ballot.absent.clone();
+        let (ignored, replicas): (BTreeMap<_, _>, _) = input.replicas.clone().into_iter().partition(ignorable);
+        let mut absent = input.absent.clone();
         absent.extend(ignored.into_keys().map(|addr| (addr, FILTERED_REASON.to_owned())));
-        let second = decide_acked(&SelectionInput { replicas: &replicas, absent: &absent, ..*ballot }, hangs);
+        let second = decide_acked(&SelectionInput { replicas: &replicas, absent: &absent, ..*input }, hangs);
         if second.0.outcome.is_ok() { second } else { first }
     }
 

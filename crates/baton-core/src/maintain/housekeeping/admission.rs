@@ -36,18 +36,18 @@ pub(super) fn due(
     };
     let refused = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let refused: Vec<_> = refused.filter(|(_, seen)| seen.channels.iter().any(full)).collect();
-    let duty = |server: &ServerAddr, action, reason| PlannedAction { server: server.clone(), action, reason };
+    let planned = |server: &ServerAddr, action, reason| PlannedAction { server: server.clone(), action, reason };
     let more = (!refused.is_empty()).then(|| {
         let reason =
             "commits wait for semi-sync replicas that cannot connect, because the primary has reached max_connections";
-        duty(addr, Action::AllowConnections { more: EXTRA_CONNECTIONS }, reason)
+        planned(addr, Action::AllowConnections { more: EXTRA_CONNECTIONS }, reason)
     });
     // Restarting a MariaDB receiver can discard relay logs, so wait for its own retry.
     let again = refused.into_iter().filter(|(addr, seen)| {
         seen.identity.version.flavor == Flavor::MySql && policy.exclusion_reason(addr).is_none()
     });
     let again = again.map(|(addr, _)| {
-        duty(
+        planned(
             addr,
             Action::RestartReceiver,
             "the primary rejected the replica's connection, and Baton is raising its max_connections",
@@ -91,7 +91,7 @@ mod tests {
         cluster.advance(WAITED_MS);
         let snapshot = cluster.look();
         let due = super::super::due(&snapshot, &policy(), None);
-        due.into_iter().map(|duty| (duty.server, duty.action.name())).collect()
+        due.into_iter().map(|planned| (planned.server, planned.action.name())).collect()
     }
 
     #[test]

@@ -37,14 +37,14 @@ pub(super) fn after_failover(
     (primary_addr, primary): (&ServerAddr, &Observation),
 ) -> Option<PlannedAction> {
     let follows = |channel: &Channel| snapshot.source_of(channel) == Some(primary_addr);
-    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
+    let planned = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     // If Baton manages semi-sync, a replica may send ACKs only after it is in the persisted membership.
     let acks = || policy.semi_sync.map(|_| in_persisted_membership(snapshot, primary_addr, addr));
     let handling = if record.cause.is_switchover() { OldPrimary::Rejoin } else { policy.failover.old_primary };
     let leave = handling == OldPrimary::Leave;
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
-        return duty(Action::Fence, "the server is a former primary and is not fully fenced");
+        return planned(Action::Fence, "the server is a former primary and is not fully fenced");
     }
     let left_out = || {
         let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
@@ -69,17 +69,17 @@ pub(super) fn after_failover(
                 && (has_no_errant_transactions(seen, primary)
                     || extra(seen, primary).is_some() && !holds(Rule::Quarantine)) =>
             {
-                duty(
+                planned(
                     Action::Repoint { source: primary_addr.clone(), semi_sync: acks() },
                     "the old primary has no errant transactions and can rejoin as a replica",
                 )
             }
-            () if seen.channels.iter().any(follows) && source_side_on(seen) => duty(
+            () if seen.channels.iter().any(follows) && source_side_on(seen) => planned(
                 Action::SemiSyncSource { on: false, wait_count: 0 },
                 "source-side semi-sync is enabled on a replica, where the applier thread would wait for ACKs",
             ),
             () if seen.channels.iter().any(follows) && seen.settings.offline_mode => {
-                duty(Action::SetReadOnly, "the old primary has rejoined as a replica and can leave offline_mode")
+                planned(Action::SetReadOnly, "the old primary has rejoined as a replica and can leave offline_mode")
             }
             () => None,
         };
@@ -96,7 +96,7 @@ fn late_replica(
     (primary_addr, primary): (&ServerAddr, &Observation),
     acks: Option<bool>,
 ) -> Option<PlannedAction> {
-    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
+    let planned = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     let unmoved = record.pending_replicas.contains(addr) && record.missed_by(seen);
     let behind = seen.channels.iter().find(|channel| {
         let former = former_source(snapshot, channel, (primary_addr, primary));
@@ -115,10 +115,10 @@ fn late_replica(
     let detached = lost && !fed && left_behind(snapshot, record, addr, behind);
     let moves = !lost && in_order(seen, primary);
     if behind.receiver != Receiver::Stopped && (moves || detached) {
-        return duty(Action::StopReceiver, "the replica was not repointed to the new primary during the failover");
+        return planned(Action::StopReceiver, "the replica was not repointed to the new primary during the failover");
     }
     if detached && seen.done_with_source() {
-        return duty(
+        return planned(
             Action::ForgetSource,
             "the replica cannot replicate from the new primary, and must not reconnect to the old one",
         );
@@ -127,19 +127,19 @@ fn late_replica(
         return None;
     }
     if behind.drained(&seen.executed) || seen.moves_undrained() {
-        return duty(
+        return planned(
             Action::Repoint { source: primary_addr.clone(), semi_sync: acks },
             "the replica was not repointed to the new primary during the failover",
         );
     }
     if behind.applier_running {
-        return duty(
+        return planned(
             Action::WaitApplied { set: behind.received.clone(), wait_ms: DRAIN_MS },
             "the replica must finish applying its relay log before it is repointed",
         );
     }
     behind.applier_error.is_none().then_some(())?;
-    duty(
+    planned(
         Action::StartApplier,
         "the applier thread is stopped, and the relay log must be applied before the replica is repointed",
     )

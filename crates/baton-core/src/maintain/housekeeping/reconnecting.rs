@@ -90,8 +90,8 @@ mod tests {
     /// Probes once more and returns the source that `r1` is repointed to, if any.
     fn next(cluster: &mut Cluster, policy: &Policy, last: Option<&Recovery>) -> Option<ServerAddr> {
         let due = super::super::due(&cluster.look(), policy, last);
-        due.into_iter().find_map(|duty| match duty.action {
-            Action::Repoint { source, .. } if duty.server == addr("r1") => Some(source),
+        due.into_iter().find_map(|planned| match planned.action {
+            Action::Repoint { source, .. } if planned.server == addr("r1") => Some(source),
             _ => None,
         })
     }

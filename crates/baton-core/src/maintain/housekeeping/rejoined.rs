@@ -45,7 +45,7 @@ mod tests {
         let (new_primary, promoted_set) = (Some(addr("p")), Some(transactions(1, 90)));
         let record = Recovery { phase: Phase::Succeeded, new_primary, promoted_set, ..recovery(7, "a", &addr("old")) };
         let duties = due(&cluster.look(), &policy(), Some(&record));
-        duties.iter().filter(|duty| duty.server == addr("old")).map(|duty| duty.action.name()).collect()
+        duties.iter().filter(|planned| planned.server == addr("old")).map(|planned| planned.action.name()).collect()
     }
 
     #[test]

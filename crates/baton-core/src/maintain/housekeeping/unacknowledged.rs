@@ -47,7 +47,7 @@ mod tests {
         let mut policy = policy();
         policy.failover.mode = mode;
         let due = super::super::due(&cluster.look(), &policy, None);
-        due.iter().any(|duty| duty.action == Action::EmptyCommit && duty.server == addr("p"))
+        due.iter().any(|planned| planned.action == Action::EmptyCommit && planned.server == addr("p"))
     }
 
     #[test]

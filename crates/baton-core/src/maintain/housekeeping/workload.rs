@@ -34,12 +34,12 @@ pub(super) fn due(
     let moving = workload.moving_since.is_some() && (workload.by_recovery || promoted.is_some());
     let old = promoted.map(|record| &record.old_primary).filter(|old| *old != primary.0);
     let old = old.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
-    let duty = |action, reason| PlannedAction { server: primary.0.clone(), action, reason };
+    let planned = |action, reason| PlannedAction { server: primary.0.clone(), action, reason };
 
     // Wait until the new primary has no channel to the old one, because an outside feed may need that channel's name.
     let feeds = workload.missing_feeds(primary.1).filter(|_| moving && primary.1.channels.is_empty());
     let start = |source: &ServerAddr| {
-        duty(
+        planned(
             Action::StartFeed { source: source.clone() },
             "replication from a source outside the cluster must run on the current primary",
         )
@@ -54,23 +54,23 @@ pub(super) fn due(
     }
     let events = events_to_restore(&wanted, primary.1);
     due.extend(events.map(|events| {
-        duty(Action::RestoreEvents { events }, "the old primary's scheduled events must run on the current primary")
+        planned(Action::RestoreEvents { events }, "the old primary's scheduled events must run on the current primary")
     }));
 
     due.extend(old.into_iter().flat_map(|old| release(snapshot, old, primary.1)));
-    due.retain(|duty| policy.exclusion_reason(&duty.server).is_none());
+    due.retain(|planned| policy.exclusion_reason(&planned.server).is_none());
     due
 }
 
 fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primary: &Observation) -> Vec<PlannedAction> {
-    let duty = |action, reason| PlannedAction { server: addr.clone(), action, reason };
+    let planned = |action, reason| PlannedAction { server: addr.clone(), action, reason };
     let released = |source: &&ServerAddr| {
         let moved = feed(primary, source).is_some_and(|channel| !channel.stopped());
         feed(old, source).is_some_and(|it| moved && (!it.stopped() || old.setup.portable_channels.contains(&it.name)))
     };
     let feeds = snapshot.workload.feeds.iter().filter(released);
     let feeds = feeds.map(|source| {
-        duty(
+        planned(
             Action::ReleaseFeed { source: source.clone() },
             "replication from the source outside the cluster has moved to the new primary",
         )
@@ -83,7 +83,7 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
     };
     let events: BTreeSet<_> = old.setup.events.enabled.iter().filter(moved).cloned().collect();
     let events = (may_write && !events.is_empty())
-        .then(|| duty(Action::DisableEvents { events }, "the scheduled events have moved to the new primary"));
+        .then(|| planned(Action::DisableEvents { events }, "the scheduled events have moved to the new primary"));
     feeds.chain(events).collect()
 }
 

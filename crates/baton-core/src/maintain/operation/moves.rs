@@ -88,10 +88,11 @@ impl Context<'_> {
         }
         // Move one semi-sync replica at a time, because the check that commits do not depend on a replica considers
         // only one.
-        let acks =
-            |duty: &PlannedAction| self.snapshot.last(&duty.server).is_some_and(|seen| seen.semi_sync.acknowledges());
-        let first = due.iter().find(|duty| acks(duty)).map(|duty| duty.server.clone());
-        due.retain(|duty| !acks(duty) || first.as_ref() == Some(&duty.server));
+        let acks = |planned: &PlannedAction| {
+            self.snapshot.last(&planned.server).is_some_and(|seen| seen.semi_sync.acknowledges())
+        };
+        let first = due.iter().find(|planned| acks(planned)).map(|planned| planned.server.clone());
+        due.retain(|planned| !acks(planned) || first.as_ref() == Some(&planned.server));
         due.truncate(AT_ONCE);
         let left = if left.is_empty() { String::new() } else { format!("replicas not moved: {}", left.join(", ")) };
         match waits {

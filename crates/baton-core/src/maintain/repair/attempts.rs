@@ -37,12 +37,12 @@ impl Attempts {
     /// Returns those of the `due` repairs that may be attempted at `now`.
     pub fn allowed(&mut self, now: Mono, due: Vec<PlannedAction>) -> Vec<PlannedAction> {
         for (addr, tried) in &mut self.servers {
-            if !due.iter().any(|duty| duty.server == *addr) {
+            if !due.iter().any(|planned| planned.server == *addr) {
                 tried.since = None;
             }
         }
         self.servers.retain(|_, tried| tried.since.is_some() || now.since_ms(tried.last) < FORGET_MS);
-        due.into_iter().filter(|duty| self.may(now, &duty.server)).collect()
+        due.into_iter().filter(|planned| self.may(now, &planned.server)).collect()
     }
 
     fn may(&mut self, now: Mono, addr: &ServerAddr) -> bool {
@@ -69,19 +69,19 @@ mod tests {
 
     #[test]
     fn attempts_are_limited_and_back_off() {
-        let duty = || vec![PlannedAction { server: addr("r1"), action: Action::StartReceiver, reason: "a test" }];
+        let planned = || vec![PlannedAction { server: addr("r1"), action: Action::StartReceiver, reason: "a test" }];
         let mut attempts = Attempts::default();
         let mut tried_at = Vec::new();
         for second in 0..2000 {
             let now = Mono(second * 1000);
-            for duty in attempts.allowed(now, duty()) {
-                tried_at.push((second, attempts.tried(now, &duty.server)));
+            for planned in attempts.allowed(now, planned()) {
+                tried_at.push((second, attempts.tried(now, &planned.server)));
             }
         }
         assert_eq!(tried_at, [(10, false), (30, false), (70, false), (150, false), (310, true)]);
         // The server has been healthy for a while.
         assert!(attempts.allowed(Mono(2_000_000), Vec::new()).is_empty());
-        attempts.allowed(Mono(2_010_000), duty());
-        assert_eq!(attempts.allowed(Mono(2_020_000), duty()).len(), 1, "the count of attempts is reset");
+        attempts.allowed(Mono(2_010_000), planned());
+        assert_eq!(attempts.allowed(Mono(2_020_000), planned()).len(), 1, "the count of attempts is reset");
     }
 }

@@ -53,16 +53,16 @@ pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     }
     let (wanted, to_write) = (&choice.ackers, record(&cx, &choice.ackers));
     let written = cx.recorded().filter(|known| **known == to_write);
-    let allowed = |duty: &PlannedAction| policy.exclusion_reason(&duty.server).is_none();
+    let allowed = |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none();
     let replicas = cx.answering().filter_map(|(addr, seen)| replica(&cx, wanted, addr, seen));
     let mut duties: Vec<_> = replicas.chain(source(&cx, wanted)).filter(allowed).collect();
     let persisted = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
-    let begins = |duty: &PlannedAction| {
-        matches!(duty.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. })
+    let begins = |planned: &PlannedAction| {
+        matches!(planned.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. })
     };
     let waits = !persisted && duties.iter().any(begins);
     if !persisted {
-        duties.retain(|duty| !begins(duty));
+        duties.retain(|planned| !begins(planned));
     }
     Plan { record: (waits || written.is_none()).then_some(to_write), duties }
 }
@@ -149,10 +149,10 @@ fn replica(
     addr: &ServerAddr,
     seen: &Observation,
 ) -> Option<PlannedAction> {
-    let duty = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
+    let planned = |action, reason| Some(PlannedAction { server: addr.clone(), action, reason });
     let enabled = seen.semi_sync.replica_enabled;
     if source_side_on(seen) && !seen.settings.writable() {
-        return duty(
+        return planned(
             Action::SemiSyncSource { on: false, wait_count: 0 },
             "source-side semi-sync is enabled on a replica, where the applier thread would wait for ACKs",
         );
@@ -166,7 +166,7 @@ fn replica(
         let lacks_plugin = enabled.is_none() || seen.semi_sync.source.is_none();
         return match () {
             () if acks && spared => {
-                duty(Action::Acknowledge { on: false }, "the replica is not selected as a semi-sync replica")
+                planned(Action::Acknowledge { on: false }, "the replica is not selected as a semi-sync replica")
             }
             () if lacks_plugin && exclusion(addr, seen, cx.policy).is_none() => load(addr),
             () => None,
@@ -178,17 +178,18 @@ fn replica(
     let receives = cx.acknowledges(seen);
     match enabled {
         None => load(addr),
-        Some(false) => duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica"),
-        Some(true) if receives && stuck && source.clients < source.wait_count => duty(
+        Some(false) => planned(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica"),
+        Some(true) if receives && stuck && source.clients < source.wait_count => planned(
             Action::Acknowledge { on: true },
             "commits on the primary are waiting, and this replica's semi-sync ACKs do not arrive",
         ),
         Some(true) if receives => seen.semi_sync.source.is_none().then(|| load(addr)).flatten(),
         // The receiver may have been stopped on purpose. Leave it stopped until its ACKs are needed.
         Some(true) if cx.enough(attached) && !runs(seen) => None,
-        Some(true) => {
-            duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica but sends no ACKs")
-        }
+        Some(true) => planned(
+            Action::Acknowledge { on: true },
+            "the replica is selected as a semi-sync replica but sends no ACKs",
+        ),
     }
 }
 
@@ -208,7 +209,7 @@ fn load(addr: &ServerAddr) -> Option<PlannedAction> {
 /// Returns the action that corrects the primary's semi-sync settings or loads its plugins, if one is needed.
 fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedAction> {
     let semi_sync = &cx.seen.semi_sync;
-    let duty = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });
+    let planned = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });
     let Some(found) = &semi_sync.source else { return load(cx.primary) };
     let acks = cx.spec.acks;
     let ready = cx.enough(cx.attached(wanted));
@@ -217,13 +218,13 @@ fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedActi
     let waits = found.enabled && found.wait_count == acks && found.wait_no_replica;
     match (lasts && waits, ready) {
         (true, _) => semi_sync.replica_enabled.is_none().then(|| load(cx.primary)).flatten(),
-        (false, true) => duty(
+        (false, true) => planned(
             Action::LosslessSemiSync { acks, on: true },
             "the primary's semi-sync settings differ from spec.durability",
         ),
         // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
         // without an ACK.
-        (false, false) if found.enabled && !lasts => duty(
+        (false, false) if found.enabled && !lasts => planned(
             Action::LosslessSemiSync { acks, on: false },
             "the primary's semi-sync timeout or wait point lets commits through without an ACK",
         ),

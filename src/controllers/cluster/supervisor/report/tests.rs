@@ -19,8 +19,8 @@ fn report(server: &ApiServer) -> StatusReporter {
 }
 
 fn routing(server: &ApiServer) -> Arc<Routing> {
-    let wish = ServiceConfig { service: "shop-primary".to_owned(), port: 3306, part: ServiceRole::Primary };
-    Arc::new(Routing::new(&server.client(), key(), "uid-1", wish))
+    let config = ServiceConfig { service: "shop-primary".to_owned(), port: 3306, part: ServiceRole::Primary };
+    Arc::new(Routing::new(&server.client(), key(), "uid-1", config))
 }
 
 fn endpoints(server: &ApiServer) -> usize {

@@ -31,22 +31,24 @@ fn primary_of_an_earlier_epoch_is_fenced_and_rejoins_but_unrelated_server_is_not
     (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("r1")));
     cluster.snapshot.primary = Some(addr("r1"));
     let duties = due(&cluster.look(), &policy(), Some(machine.record()));
-    let fenced = duties.iter().filter(|duty| duty.action == Action::Fence).map(|duty| duty.server.clone());
+    let fenced = duties.iter().filter(|planned| planned.action == Action::Fence).map(|planned| planned.server.clone());
     assert_eq!(fenced.collect::<Vec<_>>(), [addr("p"), addr("x")]);
     cluster.server("x").observation.settings.read_only = true;
     let duties = due(&cluster.look(), &policy(), Some(machine.record()));
-    let moved = duties.iter().filter(|duty| matches!(duty.action, Action::Repoint { .. }));
-    assert_eq!(moved.map(|duty| duty.server.clone()).collect::<Vec<_>>(), [addr("x")]);
+    let moved = duties.iter().filter(|planned| matches!(planned.action, Action::Repoint { .. }));
+    assert_eq!(moved.map(|planned| planned.server.clone()).collect::<Vec<_>>(), [addr("x")]);
     // Transactions that wait for an ACK are not in `gtid_executed` yet, and commit as soon as the wait ends.
     let mut other = Cluster::primary_and_replicas(1);
     other.semi_sync(1);
     let source = other.server("p").observation.semi_sync.source.clone();
     cluster.server("x").observation.semi_sync.source = source.map(|source| SemiSyncSource { waiting: 1, ..source });
     let duties = due(&cluster.look(), &policy(), Some(machine.record()));
-    assert!(duties.iter().any(|duty| duty.server == addr("x") && duty.action == Action::Fence), "{duties:?}");
+    assert!(duties.iter().any(|planned| planned.server == addr("x") && planned.action == Action::Fence), "{duties:?}");
     let mut leave = policy();
     leave.failover.old_primary = OldPrimary::Leave;
-    assert!(!due(&cluster.snapshot, &leave, Some(machine.record())).iter().any(|duty| duty.action == Action::Fence));
+    assert!(
+        !due(&cluster.snapshot, &leave, Some(machine.record())).iter().any(|planned| planned.action == Action::Fence)
+    );
 }
 
 /// Otherwise two servers could accept writes. The writable old primary would also be mistaken for a successor, which
@@ -65,7 +67,9 @@ fn old_primary_is_fenced_even_if_the_new_one_is_down_or_read_only() {
     cluster.snapshot.primary = Some(addr("r1"));
     let fenced = |cluster: &mut Cluster, policy: &Policy| {
         let due = due(&cluster.look(), policy, Some(machine.record()));
-        due.into_iter().map(|duty| format!("{} {}", duty.action.name(), duty.server.host())).collect::<Vec<_>>()
+        due.into_iter()
+            .map(|planned| format!("{} {}", planned.action.name(), planned.server.host()))
+            .collect::<Vec<_>>()
     };
     cluster.server("r1").observation.settings.read_only = true;
     assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "the new primary is read-only");
@@ -109,7 +113,10 @@ fn empty_or_rebuilding_old_primary_is_fenced_but_not_rejoined() {
         cluster.advance(10);
         cluster.look_at("r1");
         let due = due(&cluster.snapshot, &with_policy, Some(machine.record()));
-        due.into_iter().filter(|duty| duty.server == addr("p")).map(|duty| duty.action.name()).collect::<Vec<_>>()
+        due.into_iter()
+            .filter(|planned| planned.server == addr("p"))
+            .map(|planned| planned.action.name())
+            .collect::<Vec<_>>()
     };
     for rebuilding in [false, true] {
         assert_eq!(due(&mut cluster, rebuilding), ["Fence"]);
@@ -139,7 +146,10 @@ fn interrupted_fence_is_repeated_before_the_old_primary_rejoins() {
     cluster.server("p").observation.settings.offline_mode = true;
     let due = |cluster: &mut Cluster| {
         let due = due(&cluster.look(), &policy(), Some(machine.record()));
-        due.into_iter().filter(|duty| duty.server == addr("p")).map(|duty| duty.action.name()).collect::<Vec<_>>()
+        due.into_iter()
+            .filter(|planned| planned.server == addr("p"))
+            .map(|planned| planned.action.name())
+            .collect::<Vec<_>>()
     };
     assert_eq!(due(&mut cluster), ["Fence"]);
     cluster.server("p").observation.settings.read_only = true;
@@ -168,7 +178,7 @@ fn replica_of_a_former_primary_is_repointed_unless_that_server_has_rejoined() {
         cluster.advance(10);
         cluster.look_at("r1");
         let due = due(&cluster.snapshot, &policy(), Some(&record));
-        due.into_iter().any(|duty| duty.server == addr("r2") && duty.action == Action::StopReceiver)
+        due.into_iter().any(|planned| planned.server == addr("r2") && planned.action == Action::StopReceiver)
     };
     assert!(!moved(&mut cluster), "there is no evidence that x was ever a primary");
     let x = cluster.number("x");
@@ -205,7 +215,7 @@ fn old_primary_rejoins_regardless_of_probe_order() {
         cluster.advance(10);
         cluster.look_at("p");
         let due = due(&cluster.snapshot, &policy(), Some(machine.record()));
-        due.into_iter().any(|duty| duty.server == addr("p") && matches!(duty.action, Action::Repoint { .. }))
+        due.into_iter().any(|planned| planned.server == addr("p") && matches!(planned.action, Action::Repoint { .. }))
     };
     assert!(rejoins(0));
     assert!(!rejoins(1_000_000), "the primary may have received the transactions since");
@@ -228,7 +238,7 @@ fn leftover_channel_of_a_crashed_new_primary_is_removed_once() {
         cluster.snapshot.primary = Some(addr("r1"));
         cluster.look();
         let due = due(&cluster.snapshot, &policy(), Some(record));
-        due.into_iter().any(|duty| duty.server == addr("r1") && duty.action == Action::ForgetSource)
+        due.into_iter().any(|planned| planned.server == addr("r1") && planned.action == Action::ForgetSource)
     };
     assert!(forgets(&mut cluster, machine.record()), "the new primary restarted read-only");
     let record = machine.record_mut();
@@ -274,7 +284,7 @@ fn an_old_primary_without_any_transactions_rejoins_only_if_it_had_none_before() 
     cluster.look_at(new);
     let with = |policy: &Policy, record: &Recovery| {
         let due = due(&cluster.snapshot, policy, Some(record));
-        due.into_iter().any(|duty| duty.server == addr("p") && matches!(duty.action, Action::Repoint { .. }))
+        due.into_iter().any(|planned| planned.server == addr("p") && matches!(planned.action, Action::Repoint { .. }))
     };
     let rejoins = |record: &Recovery| with(&policy(), record);
     let mut overwrites = policy();
@@ -317,7 +327,7 @@ fn pending_replica_of_an_abandoned_candidate_is_repointed() {
     cluster.look_at("r2");
     let moved = |record: &Recovery| {
         let due = due(&cluster.snapshot, &policy(), Some(record));
-        due.into_iter().any(|duty| duty.server == addr("r3") && duty.action == Action::StopReceiver)
+        due.into_iter().any(|planned| planned.server == addr("r3") && planned.action == Action::StopReceiver)
     };
     assert!(!moved(machine.record()), "the server may always have replicated from r1");
     machine.record_mut().pending_replicas.push(addr("r3"));
@@ -342,7 +352,7 @@ fn replica_that_cannot_follow_is_detached_unless_its_source_has_rejoined() {
         cluster.advance(10);
         cluster.look_at("r1");
         let due = due(&cluster.snapshot, &policy(), Some(record));
-        due.into_iter().find(|duty| duty.server == addr("r2")).map(|duty| duty.action.name())
+        due.into_iter().find(|planned| planned.server == addr("r2")).map(|planned| planned.action.name())
     };
     cluster.server("r1").observation.purged = cluster.server("r1").observation.executed.clone();
     cluster.server("r2").observation.executed = GtidSet::default();
@@ -379,7 +389,7 @@ fn abandoned_candidate_rejoins_if_it_has_no_errant_transactions() {
         cluster.snapshot.primary = Some(addr("r1"));
         cluster.look();
         let due = due(&cluster.snapshot, &policy(), Some(record));
-        due.into_iter().any(|duty| duty.server == addr("r2") && matches!(duty.action, Action::Repoint { .. }))
+        due.into_iter().any(|planned| planned.server == addr("r2") && matches!(planned.action, Action::Repoint { .. }))
     };
     cluster.server("r2").observation.executed = shared.clone();
     assert!(!follows(&mut cluster, record), "the server may never have been a replica");

@@ -82,7 +82,7 @@ impl Fixture {
     fn step(&mut self) -> bool {
         let Plan { record, duties } = plan(&self.cluster.snapshot, &self.policy);
         let known = self.cluster.snapshot.ledger.newest().cloned();
-        let servers: BTreeSet<_> = duties.iter().map(|duty| &duty.server).collect();
+        let servers: BTreeSet<_> = duties.iter().map(|planned| &planned.server).collect();
         assert_eq!(servers.len(), duties.len(), "at most one action per server");
         if let Some(record) = record {
             let ackers: Vec<_> = record.ackers.iter().map(ServerAddr::host).collect();
