@@ -57,5 +57,5 @@ fn every_reason_of_a_condition_is_explained() {
 #[test]
 fn every_hook_variable_is_explained() {
     let names = baton::core::failover::hook::variables::NAMES.map(str::to_owned).into();
-    assert_eq!(missing(&names, "docs/hooks.md"), Vec::<String>::new());
+    assert_eq!(missing(&names, "docs/hook-variables.md"), Vec::<String>::new());
 }

@@ -361,7 +361,7 @@ fn imported_example_for_the_api_server_tests_is_current() {
 
 #[test]
 fn the_page_about_migration_has_every_setting() {
-    let path = "docs/migration.md";
+    let path = "docs/import-settings.md";
     let mut page = fs::read_to_string(root().join(path)).unwrap();
     let groups = orchestrator::settings::all();
     for (mark, groups) in [("orchestrator", groups.as_slice()), ("mha", mha::GROUPS)] {

@@ -1,4 +1,4 @@
-//! Checks that `docs/security.md` lists exactly the RBAC permissions that the chart grants.
+//! Checks that `docs/rbac.md` lists exactly the RBAC permissions that the chart grants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ fn granted(file: &str) -> Rights {
 /// Returns the documented permissions. `counts` selects rows by their last column, which names the option that enables
 /// the permission.
 fn documented(counts: impl Fn(&str) -> bool) -> Rights {
-    let page = read("docs/security.md");
+    let page = read("docs/rbac.md");
     let mut rights = Rights::new();
     for section in page.split("\n### ").skip(1) {
         let role = section.lines().next().unwrap().split('`').nth(1).expect("a heading names a role").to_owned();
@@ -70,11 +70,11 @@ fn every_right_of_the_chart_is_explained() {
     assert_eq!(
         documented(|_| true),
         granted("tests/chart/everything.yaml"),
-        "left: docs/security.md, right: the chart"
+        "left: docs/rbac.md, right: the chart"
     );
     assert_eq!(
         documented(str::is_empty),
         granted("manifests/baton.yaml"),
-        "left: docs/security.md, right: the chart's defaults"
+        "left: docs/rbac.md, right: the chart's defaults"
     );
 }
