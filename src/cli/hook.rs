@@ -32,7 +32,7 @@ const TERMINATION_LOG: &str = "/dev/termination-log";
 pub(super) enum Hook {
     /// Send an HTTP request.
     ///
-    /// $(NAME) in the URL, headers and body is replaced by the hook variable NAME (see docs/hooks.md).
+    /// $(NAME) in the URL, headers and body is replaced by the hook variable NAME (see docs/hook-variables.md).
     Http(Http),
     /// Run an SQL statement.
     ///
@@ -89,7 +89,7 @@ pub(super) struct Sql {
     /// SQL statement, with a ? placeholder for each parameter.
     #[arg(long, env = "BATON_SQL_STATEMENT")]
     statement: String,
-    /// Comma-separated hook variables to bind to the ? placeholders, in order (see docs/hooks.md).
+    /// Comma-separated hook variables to bind to the ? placeholders, in order (see docs/hook-variables.md).
     #[arg(long, env = "BATON_SQL_PARAMS", value_delimiter = ',')]
     params: Vec<String>,
     #[command(flatten)]
@@ -234,8 +234,9 @@ async fn execute(args: Sql) -> Result<String, String> {
     };
     let known = variables();
     let names = args.params.iter().filter(|name| !name.is_empty());
-    let values = names
-        .map(|name| known.get(name).cloned().ok_or_else(|| format!("unknown hook variable {name}; see docs/hooks.md")));
+    let values = names.map(|name| {
+        known.get(name).cloned().ok_or_else(|| format!("unknown hook variable {name}; see docs/hook-variables.md"))
+    });
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let limit = Duration::from_secs(args.limit.timeout_seconds);
     // The hook's author wrote the message of a `SIGNAL` statement, so show it without the error number.

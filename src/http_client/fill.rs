@@ -24,7 +24,7 @@ pub fn fill(text: &str, inside: Escaping, value: impl Fn(&str) -> Option<String>
             rest = rest.get(before.len()..).unwrap_or_default();
             break;
         };
-        let value = value(name).ok_or_else(|| format!("unknown hook variable {name}; see docs/hooks.md"))?;
+        let value = value(name).ok_or_else(|| format!("unknown hook variable {name}; see docs/hook-variables.md"))?;
         filled.push_str(&escape(&value, inside));
         rest = next;
     }
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(filled("costs 5$ $(REASON", Escaping::Text).unwrap(), "costs 5$ $(REASON");
         assert_eq!(
             filled("$(UNKNOWN)", Escaping::Text).unwrap_err(),
-            "unknown hook variable UNKNOWN; see docs/hooks.md"
+            "unknown hook variable UNKNOWN; see docs/hook-variables.md"
         );
     }
 }

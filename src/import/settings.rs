@@ -1,5 +1,5 @@
 //! Types that describe orchestrator and MHA settings, grouped by their Baton equivalent. The tables in
-//! `docs/migration.md` are generated from these groups.
+//! `docs/import-settings.md` are generated from these groups.
 
 use std::fmt::Write as _;
 

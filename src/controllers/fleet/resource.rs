@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client, ResourceExt,
-    api::PostParams,
+    api::{ListParams, PostParams},
     core::DeserializeGuard,
     runtime::watcher::{self, Event},
 };
@@ -377,9 +377,7 @@ fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Opt
 /// Watches fleets and handles all errors. If the CRD or the permission to list it is missing, the installation does not
 /// use fleets, and the list is reported as empty. If only the permission to watch is missing, the fleets are polled.
 fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
-    let start = |api: Api<FleetObject>, pause| {
-        stream::once(sleep(pause)).flat_map(move |()| cache::watch(api.clone(), watcher::Config::default())).boxed()
-    };
+    let start = |api, pause| stream::once(start_watch(api, pause)).flatten().boxed();
     let initial = (start(api.clone(), Duration::ZERO), api, false);
     let events = stream::unfold(initial, move |(mut events, api, mut failing)| async move {
         let event = loop {
@@ -402,6 +400,25 @@ fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
         Some((event, (events, api, failing)))
     });
     events.boxed()
+}
+
+/// Starts a watch after `pause`. First checks that fleets can be listed, because kube's watcher logs a warning for every
+/// forbidden list, which is normal in an installation without fleets.
+async fn start_watch(
+    api: Api<FleetObject>,
+    pause: Duration,
+) -> BoxStream<'static, watcher::Result<Event<FleetObject>>> {
+    sleep(pause).await;
+    match call("list the MysqlFleets", api.list_metadata(&ListParams::default().limit(1))).await {
+        Err(CallError::Api { error, .. }) => {
+            let failed = watcher::Error::InitialListFailed(error);
+            if matches!(code(&failed), Some(403 | 404)) {
+                return stream::iter([Err(failed)]).boxed();
+            }
+        }
+        Ok(_) | Err(CallError::Timeout { .. }) => {}
+    }
+    cache::watch(api, watcher::Config::default())
 }
 
 /// Returns the HTTP status of a failed list or watch, if the API server responded.

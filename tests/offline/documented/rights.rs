@@ -67,11 +67,7 @@ fn documented(counts: impl Fn(&str) -> bool) -> Rights {
 
 #[test]
 fn every_right_of_the_chart_is_explained() {
-    assert_eq!(
-        documented(|_| true),
-        granted("tests/chart/everything.yaml"),
-        "left: docs/rbac.md, right: the chart"
-    );
+    assert_eq!(documented(|_| true), granted("tests/chart/everything.yaml"), "left: docs/rbac.md, right: the chart");
     assert_eq!(
         documented(str::is_empty),
         granted("manifests/baton.yaml"),
