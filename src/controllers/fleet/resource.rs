@@ -413,7 +413,7 @@ async fn start_watch(
         Err(CallError::Api { error, .. }) => {
             let failed = watcher::Error::InitialListFailed(error);
             if matches!(code(&failed), Some(403 | 404)) {
-                return stream::iter([Err(failed)]).boxed();
+                return stream::iter([Ok(Event::Init), Err(failed)]).boxed();
             }
         }
         Ok(_) | Err(CallError::Timeout { .. }) => {}
