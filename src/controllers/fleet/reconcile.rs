@@ -121,8 +121,17 @@ impl FleetController {
         self.missing = plan.missing;
         let mut remaining = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
         for (name, member) in plan.remove.iter().filter_map(|name| Some((name, existing.get(name)?))) {
-            if member.recovering || !self.shared.leads() {
+            if member.recovering {
                 continue;
+            }
+            match self.fleets.is_current(fleet).await {
+                Ok(true) if self.shared.leads() => {}
+                // The next leader decides again, or the next reconciliation does with the new spec.
+                Ok(_) => break,
+                Err(error) => {
+                    problems.push(format!("MysqlCluster {name} was not deleted: {error}"));
+                    break;
+                }
             }
             tracing::warn!(fleet = %fleet.key(), name, "deleting a MysqlCluster that the inventory no longer lists");
             match self.members.remove(name, member).await {

@@ -323,6 +323,15 @@ impl Fleets {
         self.apis.iter().cloned().map(watch).collect()
     }
 
+    /// Checks on the API server that the fleet still exists with the same spec. A watch can be stale for a long time.
+    pub(crate) async fn is_current(&self, fleet: &Fleet) -> Result<bool, CallError> {
+        let api = Api::<MysqlFleet>::namespaced(self.client.clone(), &fleet.key().namespace);
+        let stored = call("read the MysqlFleet", api.get_metadata_opt(&fleet.key().name)).await?;
+        Ok(stored.is_some_and(|stored| {
+            stored.uid() == fleet.object.uid() && stored.metadata.generation == fleet.generation()
+        }))
+    }
+
     /// Writes the status of a fleet if it has changed. `found` is `None` while the inventory has not been read for the
     /// current spec.
     ///
@@ -512,6 +521,21 @@ mod tests {
             assert_eq!(events.iter().filter(|event| matches!(event, Event::InitDone)).count(), 2, "{events:?}");
             assert!((pause..pause * 2).contains(&started.elapsed()), "{forbidden:?}: {:?}", started.elapsed());
         }
+    }
+
+    #[tokio::test]
+    async fn cached_fleet_is_not_current_after_a_spec_change_or_deletion() {
+        let server = with_fleet();
+        let fleets = Fleets::new(&server.client(), &[]);
+        let cached = fleets.all().await.unwrap().remove(0);
+        assert!(fleets.is_current(&cached).await.unwrap());
+        let mut object = server.object("mysqlfleets", "here", "all").unwrap();
+        object["spec"]["interval"] = json!("30s");
+        server.put("mysqlfleets", &object);
+        assert!(!fleets.is_current(&cached).await.unwrap());
+        let cached = fleets.all().await.unwrap().remove(0);
+        server.remove("mysqlfleets", "here", "all");
+        assert!(!fleets.is_current(&cached).await.unwrap());
     }
 
     #[tokio::test]
