@@ -56,8 +56,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Plans the handover to a Job for a recovery that a previous leader started. The Job that its MysqlFailover record
-    /// names may still be usable.
+    /// Plans which Job is to execute the rest of a recovery that a previous leader started. The Job that its
+    /// MysqlFailover record names may still be usable.
     pub(super) fn reassign_job(&self, machine: &mut Machine) {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
         let jobs = self.ports.job_for(&machine.record().record, "").is_some();

@@ -109,6 +109,10 @@ impl<P: RebuildPort> Controller<P> {
             Some(Err(CloneError::Failed(reason))) => tracking.clone_error = Some(reason),
             Some(Ok(()) | Err(CloneError::NotRestarted(_))) | None => {}
         }
+        if self.was_promoted(pass, addr) {
+            self.persist(addr, Some(rebuild), None).await;
+            return;
+        }
         // Do not act if the primary is unknown, the server is in maintenance, or the server is the primary. The last
         // case occurs if the status was edited by hand.
         if let Some(primary) = &pass.view.primary
@@ -125,6 +129,15 @@ impl<P: RebuildPort> Controller<P> {
             }
         }
         self.tracking = Some(tracking);
+    }
+
+    /// Checks whether the last recovery has made the server the writable primary. That can happen just after a complete
+    /// clone, if the cluster's task acted on a status from before the rebuild. Nothing is left to do then, and the entry
+    /// would block the rebuilds of other servers.
+    fn was_promoted(&self, pass: &Pass<P>, addr: &ServerAddr) -> bool {
+        let history = self.inputs.history.borrow();
+        let promoted = history.last.as_ref().is_some_and(|last| last.new_primary.as_ref() == Some(addr));
+        promoted && pass.view.primary.as_ref() == Some(addr) && pass.view.writable.value == Some(true)
     }
 
     /// Returns the result of the clone that this process started. `None` if it is still running or there is none.
