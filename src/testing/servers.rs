@@ -18,8 +18,9 @@ use super::{
 };
 use crate::core::model::id::ServerAddr;
 
-/// Timeout for a server to respond after it is started.
-const START_DEADLINE: Duration = Duration::from_secs(60);
+/// Timeout for a server to respond after it is started. Servers start at a low CPU priority, so a start can take over
+/// a minute while other tests are busy.
+const START_DEADLINE: Duration = Duration::from_secs(240);
 /// Timeout for one statement that a fixture executes.
 const STATEMENT_DEADLINE: Duration = Duration::from_secs(30);
 /// Timeout for opening a connection.

@@ -96,7 +96,7 @@ proptest! {
         let (mut world, before, policy) = world(&shapes, wait_count);
         let (prediction, ready) = predict(before, &policy);
         if !matches!(prediction.reason.as_str(), "Ready" | "Waits") {
-            // No recovery starts in these cases. `crates/baton-engine/tests/cluster/foretold.rs` tests that.
+            // No recovery starts in these cases. `crates/baton-engine/tests/cluster/prediction.rs` tests that.
             return Ok(());
         }
         let mut machine = world.machine(&policy);
