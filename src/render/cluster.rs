@@ -94,10 +94,10 @@ pub struct Verdict {
 
 /// Values of `reason` in a false `FailoverReady` condition for which a failover still starts, but waits before it
 /// promotes a replica.
-const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), "Locked"];
+const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), Reason::Locked.name()];
 /// Other values of `reason` in a false `FailoverReady` condition for which a failover still starts. It may then fail or
 /// leave a replica behind.
-const RISKS: [&str; 3] = ["MissingRights", "ReplicaCannotFollow", "Checking"];
+const RISKS: [&str; 3] = [Reason::MissingRights.name(), Reason::ReplicaCannotFollow.name(), Reason::Checking.name()];
 /// Reason of the `Reconciling` condition while a recovery is running.
 const RECOVERING: &str = "Recovering";
 const STALL_IGNORED: &str =
