@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Whether the bundle for the Operator Lifecycle Manager, the dashboards for Grafana and the chart's objects for the Prometheus
-# Operator are right by the rules that those have in their own code. krew itself installs the plugin in tests/program/krew.rs.
+# Operator are right by the rules that those have in their own code. krew itself installs the plugin in tests/operator/krew.rs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 check="$(dev/packages/build.sh)/check"
