@@ -98,6 +98,7 @@ pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
         port: crate::api::mysql_cluster::MYSQL_PORT,
         discovery: <_>::default(),
         credentials: Credentials { secret_name },
+        instances: None,
         tls: <_>::default(),
         promotion: <_>::default(),
         queries: None,

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover,
-    unsupported::UNSUPPORTED,
+    mysql_cluster::instances::defaults::DEPENDENT, unsupported::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.
@@ -35,6 +35,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let mut cluster = serde_json::to_value(MysqlCluster::crd())?;
     if let Some(spec) = cluster.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec") {
         reject_unsupported(spec);
+        remove_dependent_defaults(spec);
     }
     let others = [
         MysqlFailover::crd(),
@@ -59,6 +60,17 @@ fn reject_unsupported(spec: &mut Value) {
     let rules = UNSUPPORTED.iter().map(|refused| json!({ "rule": refused.rule, "message": refused.message }));
     if let Some(present) = spec.get_mut("x-kubernetes-validations").and_then(Value::as_array_mut) {
         present.extend(rules);
+    }
+}
+
+/// Removes the defaults that depend on `spec.instances` from the schema of `spec`.
+fn remove_dependent_defaults(spec: &mut Value) {
+    for (section, field, _) in DEPENDENT {
+        for (path, key) in [("default".to_owned(), field), (format!("properties/{field}"), "default")] {
+            if let Some(Value::Object(object)) = spec.pointer_mut(&format!("/properties/{section}/{path}")) {
+                object.remove(key);
+            }
+        }
     }
 }
 

@@ -17,6 +17,7 @@ pub mod mysql_fleet;
 pub mod mysql_operation;
 pub mod mysql_registration;
 pub mod mysql_switchover;
+pub mod quantity;
 pub mod unsupported;
 
 // Former module paths, kept so that programs written for earlier releases still compile.

@@ -5,6 +5,7 @@
 pub mod export;
 pub mod failover;
 pub mod hooks;
+pub mod instances;
 pub mod promotion;
 pub mod repair;
 pub mod routing;
@@ -21,6 +22,7 @@ pub use failover::{
     ReplicationSettings, Tier, WriteCanary,
 };
 pub use hooks::{Hook, Rfc2136};
+pub use instances::Instances;
 pub use promotion::{Promotion, PromotionMatch, PromotionRule, PromotionRuleEntry, RelayLog, Within};
 pub use repair::{Repair, RepairMode};
 pub use routing::{Consul, HaProxy, Proxy, ProxySql, Routing};
@@ -48,8 +50,10 @@ pub(crate) fn mysql_port() -> u16 {
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "A MySQL replication cluster that Baton monitors and keeps writable by failing over when the primary fails.",
+    doc = "A MySQL replication cluster that Baton keeps writable by failing over when the primary fails. Baton creates the servers (instances), manages existing ones (servers or podSelector), or both.",
     status = "MysqlClusterStatus",
+    scale(spec_replicas_path = ".spec.instances.count", status_replicas_path = ".status.rollout.count", label_selector_path = ".status.rollout.selector"),
+    validation = ("!has(self.spec.instances) || self.metadata.name.matches('^[a-z]([-a-z0-9]{0,46}[a-z0-9])?$')", "with spec.instances, metadata.name must start with a letter, contain no dots and have at most 48 characters, because it is the name of a Service"),
     validation = ("self.metadata.name.size() <= 52", "metadata.name must not be longer than 52 characters, because it is part of the names of Services, MysqlFailovers and Jobs"),
     printcolumn(name = "Primary", type_ = "string", json_path = ".status.primary"),
     printcolumn(name = "Servers", type_ = "string", json_path = ".status.answering", description = "Number of servers that respond to probes, out of all known servers"),
@@ -58,10 +62,19 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     printcolumn(name = "Epoch", type_ = "integer", json_path = ".status.epoch"),
     printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailover.time"),
+    printcolumn(name = "Instances", type_ = "string", json_path = ".status.rollout.ready", description = "Number of working instances, out of spec.instances.count"),
+    printcolumn(name = "Progress", type_ = "string", json_path = ".status.rollout.progress", description = "Current step of creating, scaling or updating the instances"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
 )]
-#[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.servers) != has(self.podSelector)", "exactly one of servers and podSelector must be set"))]
+#[serde(rename_all = "camelCase", remote = "Self")]
+#[schemars(rename = "MysqlClusterSpec")]
+#[x_kube(validation = ("has(self.servers) != has(self.podSelector) || has(self.instances) && !has(self.servers)", "exactly one of servers and podSelector must be set, unless Baton creates all servers (instances)"))]
+#[x_kube(validation = ("has(self.credentials) || !has(self.servers) && !has(self.podSelector)", "servers and podSelector require credentials"))]
+#[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)", "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"))]
+#[x_kube(validation = ("!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 1)", "durability.acks and durability.zones require durability.mode SemiSync"))]
+#[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count == 1) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)", "with durability.mode SemiSync, instances.count must be greater than durability.acks"))]
+#[x_kube(validation = ("!has(self.failover.rebuild) || self.failover.rebuild != 'Clone' || ((has(self.failover.export) || has(self.instances)) && self.failover.oldPrimary == 'Rejoin')", "failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export, which exports errant transactions before the clone overwrites them"))]
+#[x_kube(validation = ("!has(oldSelf.instances) || (has(self.instances) ? self.port == oldSelf.port : oldSelf.instances.stopped)", "port cannot change while instances is set, and instances can be removed only after instances.stopped was set to true"))]
 #[x_kube(validation = ("!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)", "podSelector must not be empty: it would select every pod of the namespace"))]
 #[x_kube(validation = ("!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')", "at least one server must have a promotion rule other than MustNot"))]
 #[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag requires promotion.lagQuery"))]
@@ -82,6 +95,12 @@ pub struct MysqlClusterSpec {
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?([.][A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?)*[.]?$')", "domain must be a DNS name"))]
     pub domain: Option<String>,
 
+    /// MySQL servers that Baton creates and runs. Beside servers or podSelector, the instances join those servers as
+    /// replicas, so that a switchover can move the database into Kubernetes. Requires instances.enabled in the Helm
+    /// chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instances: Option<Instances>,
+
     /// Addresses of existing MySQL servers. One is enough if discovery can find the rest. Set either servers or
     /// podSelector.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -94,7 +113,7 @@ pub struct MysqlClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_selector: Option<LabelSelector>,
 
-    /// MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+    /// MySQL port of the instances, of the selected pods, of discovered servers that report no port, and of the Services that Baton
     /// creates. Does not apply to entries of servers, which have their own port. Default: 3306.
     #[serde(default = "mysql_port")]
     #[schemars(range(min = 1, max = 65535))]
@@ -104,7 +123,9 @@ pub struct MysqlClusterSpec {
     #[serde(default)]
     pub discovery: Discovery,
 
-    /// MySQL accounts for Baton's connections and for replication.
+    /// MySQL accounts for Baton's connections and for replication. Required with servers or podSelector. With instances
+    /// alone, Baton generates the accounts.
+    #[serde(default, skip_serializing_if = "Credentials::is_unset")]
     pub credentials: Credentials,
 
     /// TLS settings for Baton's connections to MySQL and for the replication channels that it creates.
@@ -143,7 +164,8 @@ pub struct MysqlClusterSpec {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub hooks: Vec<Hook>,
 
-    /// Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas.
+    /// Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
+    /// instances alone, the Services NAME and NAME-replicas are the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routing: Option<Routing>,
 

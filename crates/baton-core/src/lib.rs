@@ -16,6 +16,7 @@ pub mod diagnose;
 pub mod election;
 pub mod failover;
 pub mod fleet;
+pub mod instances;
 pub mod maintain;
 pub mod model;
 pub mod report;

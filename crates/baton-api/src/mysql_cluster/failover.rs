@@ -11,11 +11,11 @@ use crate::common::Duration;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1", "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"))]
-#[x_kube(validation = ("self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))", "durability.acks and durability.zones require durability.mode SemiSync"))]
 pub struct Durability {
-    /// AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+    /// AsFound: Baton reports what the servers' semi-sync settings guarantee and does not change them.
     /// SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
-    /// the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
+    /// the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits. Default: AsFound, or
+    /// SemiSync with instances alone and a count above 1. One or two instances with AsFound replicate asynchronously.
     #[serde(default)]
     pub mode: DurabilityMode,
 
@@ -46,8 +46,9 @@ pub enum DurabilityMode {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Detection {
-    /// Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
-    /// every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
+    /// Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard: probes the primary
+    /// every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout. Default:
+    /// Standard, or Fast with instances alone.
     #[serde(default)]
     pub tier: Tier,
 
@@ -58,9 +59,9 @@ pub struct Detection {
     #[x_kube(validation = ("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('60s')", "heartbeatInterval must be from 100ms to 60s"))]
     pub heartbeat_interval: Option<Duration>,
 
-    /// Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+    /// Handling of replica settings that delay the detection of a hung primary. Report: Baton reports them as
     /// DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
-    /// the primary's replicas.
+    /// the primary's replicas. Default: Report, or Enforce with instances alone.
     #[serde(default)]
     pub replication_settings: ReplicationSettings,
 
@@ -125,7 +126,6 @@ pub enum ReplicationSettings {
 /// Failover policy.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')", "failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export, which exports errant transactions before the clone overwrites them"))]
 pub struct Failover {
     /// Automatic (default): Baton promotes a replica when the primary fails. DetectOnly: Baton only reports the
     /// failure. You can still force a failover.
@@ -146,7 +146,8 @@ pub struct Failover {
 
     /// Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
     /// no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
-    /// DetectOnly (default): Baton only reports it.
+    /// DetectOnly: Baton only reports it. Default: DetectOnly, or Automatic with instances alone. blockPeriod does not
+    /// apply to an instance.
     #[serde(default = "detect_only")]
     pub read_only_primary: Mode,
 
@@ -189,13 +190,14 @@ pub struct Failover {
 
     /// Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
     /// with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
-    /// status.quarantined lists commands to save them.
+    /// status.quarantined lists commands to save them. An instance then exports them to its own volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<Export>,
 
-    /// Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+    /// Handling of an old primary with errant transactions. Never: you rebuild it. Clone: Baton overwrites
     /// its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
-    /// exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
+    /// exported and proven never to have been confirmed to a client. Clone requires oldPrimary Rejoin, and export
+    /// unless the server is an instance. Default: Never, or Clone with instances alone.
     #[serde(default)]
     pub rebuild: Rebuild,
 

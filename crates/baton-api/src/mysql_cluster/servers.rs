@@ -131,7 +131,7 @@ pub enum Addresses {
 }
 
 /// MySQL accounts for Baton's connections and for replication.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Credentials {
     /// Name of a Secret in this namespace with the keys username and password of Baton's MySQL account. The optional
@@ -140,6 +140,14 @@ pub struct Credentials {
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "secretName must be the name of a Secret in this namespace"))]
     pub secret_name: String,
+}
+
+impl Credentials {
+    /// Checks whether the spec names no Secret, which is allowed if Baton runs all servers.
+    #[must_use]
+    pub fn is_unset(&self) -> bool {
+        self.secret_name.is_empty()
+    }
 }
 
 /// TLS settings for Baton's connections and for the replication channels that it creates.
@@ -152,7 +160,8 @@ pub struct Tls {
     /// Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
     /// VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
     /// under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
-    /// TLS settings of another replica.
+    /// TLS settings of another replica. With instances alone and no caSecretName, Preferred and Required verify the
+    /// certificates as VerifyCA does.
     #[serde(default)]
     pub mode: TlsMode,
 

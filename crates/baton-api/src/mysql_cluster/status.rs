@@ -8,6 +8,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::instances::status::{InstanceStatus, RolloutStatus};
+
 /// Observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
@@ -41,6 +43,15 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["address".into()]))]
     pub servers: Vec<ServerStatus>,
+
+    /// The servers that Baton runs (spec.instances).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub instances: Vec<InstanceStatus>,
+
+    /// Progress of creating, scaling and updating the instances.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
 
     /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
     /// failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
@@ -86,7 +97,7 @@ pub struct MysqlClusterStatus {
     /// replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
     /// automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
     /// progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-    /// intended effect.
+    /// intended effect. UpToDate: all instances work and match the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

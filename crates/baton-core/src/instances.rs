@@ -1,0 +1,9 @@
+//! Decisions about the servers that Baton runs: which pods and claims exist, and when each is created, updated or
+//! removed. Nothing here chooses a primary or changes replication. The engine does that, as for any other server.
+
+pub mod cause;
+pub mod plan;
+pub mod protocol;
+pub mod settings;
+pub mod state;
+pub mod upgrade;

@@ -1,0 +1,148 @@
+//! The MySQL options of an instance: those that are fixed, Baton's defaults, and the rules for a user's options.
+
+use std::collections::BTreeMap;
+
+use super::cause::{Cause, Problem};
+
+/// MySQL options by name. Names are in lower case and use underscores.
+pub type Config = BTreeMap<String, String>;
+
+/// Options that fencing and lossless replication depend on.
+pub const FIXED: &[(&str, &str)] = &[
+    ("super_read_only", "ON"),
+    ("skip_replica_start", "ON"),
+    ("persisted_globals_load", "OFF"),
+    ("gtid_mode", "ON"),
+    ("enforce_gtid_consistency", "ON"),
+    ("log_bin", "binlog"),
+    ("log_replica_updates", "ON"),
+    ("relay_log", "relay"),
+    ("relay_log_recovery", "OFF"),
+    ("replica_preserve_commit_order", "ON"),
+    ("sync_binlog", "1"),
+    ("innodb_flush_log_at_trx_commit", "1"),
+    ("performance_schema", "ON"),
+    ("skip_name_resolve", "ON"),
+    // Baton purges a binary log only when every replica has it.
+    ("binlog_expire_logs_seconds", "0"),
+    // A clone copies only InnoDB tables.
+    ("disabled_storage_engines", "MyISAM,ARCHIVE"),
+];
+
+/// Options that a user's `config` may override.
+pub const DEFAULTS: &[(&str, &str)] = &[
+    ("character_set_server", "utf8mb4"),
+    ("max_binlog_size", "134217728"),
+    ("max_connect_errors", "1000000"),
+    ("mysqlx", "OFF"),
+    ("replica_net_timeout", "5"),
+];
+
+/// Options that cannot change once a data directory exists.
+pub const IMMUTABLE: [&str; 2] = ["innodb_page_size", "lower_case_table_names"];
+
+/// Other options that a user cannot set, because Baton sets them or they would break fencing, replication or cloning.
+/// An entry that ends with an underscore is a prefix.
+const RESERVED: &[&str] = &[
+    "admin_", "basedir", "bind_address", "binlog_do_db", "binlog_format", "binlog_ignore_db", "bootstrap", "chroot",
+    "console", "daemonize", "datadir", "default_storage_engine", "defaults_", "expire_logs_days", "grant_tables", "help",
+    "init_file", "initialize", "initialize_insecure", "innodb_data_home_dir", "innodb_directories", "innodb_force_recovery",
+    "innodb_log_group_home_dir", "innodb_read_only", "innodb_undo_directory", "log_bin_index", "log_error",
+    "log_slave_updates", "name_resolve", "networking", "offline_mode", "pid_file", "plugin_dir", "plugin_load", "port",
+    "read_only", "relay_log_index", "relay_log_purge", "replica_skip_errors", "replica_start", "replicate_", "report_",
+    "rpl_semi_sync_", "server_id", "slave_preserve_commit_order", "slave_skip_errors", "slave_start", "socket", "ssl",
+    "ssl_ca", "ssl_capath", "ssl_cert", "ssl_key", "upgrade", "user", "validate_config", "version",
+];
+
+/// Prefixes with which MySQL accepts another spelling of an option.
+const MODIFIERS: [&str; 5] = ["loose_", "skip_", "disable_", "enable_", "maximum_"];
+
+const BUFFER_POOL: &str = "innodb_buffer_pool_size";
+/// Unit of the buffer pool size. MySQL rounds up to this, and to eight times this from 1 GiB on.
+const CHUNK: u64 = 128 << 20;
+/// Memory that `mysqld` needs besides its buffer pool, at least.
+const OVERHEAD: u64 = 512 << 20;
+const VALUE_LEN_MAX: usize = 4096;
+
+/// Normalizes and checks a user's options, and adds a buffer pool size that fits `memory` bytes.
+///
+/// # Errors
+/// An option is reserved, given twice, or has a malformed name or value.
+pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Option<u64>) -> Result<Config, Problem> {
+    let mut config = Config::new();
+    for (written, value) in given {
+        let name = written.to_ascii_lowercase().replace('-', "_");
+        let invalid = |why: &str| Problem::new(Cause::InvalidConfig, format!("spec.instances.config.{written} {why}"));
+        if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
+            return Err(invalid("is not the name of a MySQL option"));
+        }
+        if is_reserved(&name) {
+            return Err(invalid("cannot be set, because Baton manages this option or depends on its value"));
+        }
+        if value.len() > VALUE_LEN_MAX || value.chars().any(char::is_control) {
+            return Err(invalid("must be one line of at most 4096 bytes"));
+        }
+        if config.insert(name, value).is_some() {
+            return Err(invalid("is set twice; dashes and underscores in option names are equivalent"));
+        }
+    }
+    if let Some(size) = memory.and_then(buffer_pool) {
+        config.entry(BUFFER_POOL.to_owned()).or_insert_with(|| size.to_string());
+    }
+    Ok(config)
+}
+
+fn is_reserved(name: &str) -> bool {
+    let matches = |entry: &&str| name == *entry || entry.ends_with('_') && name.starts_with(entry);
+    let unmodified = MODIFIERS.iter().find_map(|prefix| name.strip_prefix(prefix));
+    FIXED.iter().any(|(fixed, _)| *fixed == name) || RESERVED.iter().any(matches) || unmodified.is_some_and(is_reserved)
+}
+
+/// Returns 70 % of the memory beyond [`OVERHEAD`], or `None` if that is not more than MySQL's default.
+fn buffer_pool(memory: u64) -> Option<u64> {
+    let size = memory.saturating_sub(OVERHEAD) / 10 * 7;
+    let unit = if size >= 8 * CHUNK { 8 * CHUNK } else { CHUNK };
+    Some(size / unit * unit).filter(|size| *size > CHUNK)
+}
+
+/// Returns an immutable option that has different values in `before` and `after`.
+#[must_use]
+pub fn changed_immutable(before: &Config, after: &Config) -> Option<&'static str> {
+    IMMUTABLE.into_iter().find(|name| before.get(*name) != after.get(*name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn validated(given: &[(&str, &str)], memory: Option<u64>) -> Result<Config, Problem> {
+        validate(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())), memory)
+    }
+
+    #[test]
+    fn no_spelling_overrides_a_reserved_option() {
+        for name in [
+            "super_read_only", "Super-Read-Only", "loose-super-read-only", "skip_log_bin", "loose_disable_log_bin",
+            "skip_grant_tables", "skip_networking", "skip_slave_start", "rpl_semi_sync_source_timeout", "replicate-do-db",
+        ] {
+            assert!(validated(&[(name, "0")], None).unwrap_err().message.contains("cannot be set"), "{name}");
+        }
+        assert!(validated(&[("ssl_cipher", "x"), ("plugin_load_add", "x.so"), ("log_error_verbosity", "3")], None).is_ok());
+    }
+
+    #[test]
+    fn an_option_cannot_add_lines_to_the_option_file() {
+        assert!(validated(&[("sql_mode", "x\nsuper_read_only=0")], None).is_err());
+        assert!(validated(&[("a=1\nb", "x")], None).is_err());
+        assert!(validated(&[("sql-mode", ""), ("sql_mode", "")], None).unwrap_err().message.contains("twice"));
+    }
+
+    #[test]
+    fn buffer_pool_follows_the_memory_unless_set() {
+        let size = |given: &[(&str, &str)], memory: u64| validated(given, Some(memory)).unwrap().get(BUFFER_POOL).cloned();
+        assert_eq!(size(&[], 512 << 20), None);
+        assert_eq!(size(&[], 1 << 30), Some((256_u64 << 20).to_string()));
+        assert_eq!(size(&[], 8 << 30), Some((5_u64 << 30).to_string()));
+        assert_eq!(size(&[(BUFFER_POOL, "1G")], 8 << 30).as_deref(), Some("1G"));
+    }
+}
