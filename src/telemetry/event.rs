@@ -8,6 +8,7 @@ pub mod analysis;
 pub mod api;
 pub mod cluster;
 pub mod hook;
+pub mod instances;
 pub mod leadership;
 pub mod probe;
 pub mod process;

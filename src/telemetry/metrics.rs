@@ -1,9 +1,10 @@
 //! Prometheus metrics of the operator: one registry, with one method for each measurement.
 //!
-//! Names start with `baton_` and end with their base unit. Label values are bounded: they are cluster names or
-//! constants from the code, and never addresses, messages or text from a server. The series of a cluster are removed
-//! when the cluster is deleted ([`Metrics::forget`]).
+//! Names start with `baton_` and end with their base unit. Label values are bounded: they are names of clusters
+//! and instances or constants from the code, and never addresses, messages or text from a server. The series of a
+//! cluster are removed when the cluster is deleted ([`Metrics::forget`]).
 
+mod instances;
 mod per_cluster;
 
 use prometheus::{
@@ -18,6 +19,7 @@ use crate::core::{
         observation::FailureKind,
     },
 };
+use instances::InstanceMetrics;
 use per_cluster::PerCluster;
 
 /// Error from registering or encoding metrics.
@@ -120,6 +122,7 @@ pub struct Metrics {
     lease_renewed: Gauge,
     api_write: HistogramVec,
     traces_lost: IntCounter,
+    pub(super) instances: InstanceMetrics,
 }
 
 impl Metrics {
@@ -189,6 +192,7 @@ impl Metrics {
                 add,
                 IntCounter::new("baton_traces_lost_total", "Recovery traces that were not exported.")?,
             )?,
+            instances: InstanceMetrics::new(add)?,
             registry: registry.clone(),
         };
         gauge(&registry, "baton_build_info", "Always 1; the version is a label.", &["version"])?

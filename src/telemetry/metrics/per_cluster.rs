@@ -52,6 +52,19 @@ impl<B: MetricVecBuilder> PerCluster<MetricVec<B>> {
         }
     }
 
+    /// Removes the series of `cluster` for whose last label value `keep` returns false.
+    pub(super) fn retain(&self, cluster: &ClusterKey, keep: impl Fn(&str) -> bool) {
+        if let Some(used) = self.lock().get_mut(&cluster.to_string()) {
+            used.retain(|values| {
+                let kept = values.last().is_some_and(|last| keep(last));
+                if !kept {
+                    drop(self.family.remove_label_values(values));
+                }
+                kept
+            });
+        }
+    }
+
     /// Removes all series of `cluster`.
     pub(super) fn forget(&self, cluster: &ClusterKey) {
         for values in self.lock().remove(&cluster.to_string()).unwrap_or_default() {
