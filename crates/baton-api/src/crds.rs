@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover,
-    mysql_cluster::instances::defaults::DEPENDENT, unsupported::UNSUPPORTED,
+    MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover,
+    MysqlUser, mysql_cluster::instances::defaults::DEPENDENT, unsupported::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.
@@ -43,6 +43,8 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
         MysqlOperation::crd(),
         MysqlFleet::crd(),
         MysqlRegistration::crd(),
+        MysqlUser::crd(),
+        MysqlDatabase::crd(),
     ];
     let others = others.map(serde_json::to_value);
     let all = [cluster].into_iter().chain(others.into_iter().collect::<Result<Vec<_>, _>>()?);

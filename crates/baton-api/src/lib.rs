@@ -12,11 +12,13 @@
 pub mod common;
 pub mod crds;
 pub mod mysql_cluster;
+pub mod mysql_database;
 pub mod mysql_failover;
 pub mod mysql_fleet;
 pub mod mysql_operation;
 pub mod mysql_registration;
 pub mod mysql_switchover;
+pub mod mysql_user;
 pub mod quantity;
 pub mod unsupported;
 
@@ -25,11 +27,13 @@ pub mod unsupported;
 pub use self::unsupported as unserved;
 
 pub use mysql_cluster::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};
+pub use mysql_database::{MysqlDatabase, MysqlDatabaseSpec, MysqlDatabaseStatus};
 pub use mysql_failover::{MysqlFailover, MysqlFailoverSpec, MysqlFailoverStatus};
 pub use mysql_fleet::{MysqlFleet, MysqlFleetSpec, MysqlFleetStatus};
 pub use mysql_operation::{MysqlOperation, MysqlOperationSpec, MysqlOperationStatus};
 pub use mysql_registration::{MysqlRegistration, MysqlRegistrationSpec};
 pub use mysql_switchover::{MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchoverStatus};
+pub use mysql_user::{MysqlUser, MysqlUserSpec, MysqlUserStatus};
 
 /// API group of every kind.
 pub const GROUP: &str = "mysql.baton.dev";
