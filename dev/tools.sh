@@ -21,8 +21,11 @@ packages=(
   nftables           # called by kube-proxy
   openssl
   procps
+  python3            # the volume provisioner of the local node
   shellcheck
+  tzdata             # time zones in the MySQL images
   util-linux         # nsenter, unshare, flock
+  xfsprogs           # file systems of the local volumes
   "$@"
 )
 

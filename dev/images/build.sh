@@ -2,7 +2,7 @@
 # Builds container images without an engine and prints one docker-archive file for
 # each; nothing is built again that has not changed.
 #
-# usage: dev/images/build.sh NAME...   names: pause mysql baton writers
+# usage: dev/images/build.sh NAME...   names: pause mysql mysql-8.0 mysql-8.4 baton writers
 #   BATON_BINARY, BATON_WRITERS_BINARY   the programs, linked statically or dynamically; default: target/release
 #   BATON_IMAGE_TAG                      tag of the operator's image, default: dev
 #   IMAGES                               registry and path of the images' names, default: localhost
@@ -18,9 +18,18 @@ tag() {
   case $1 in
     pause) echo localhost/pause:1 ;;
     mysql) echo "$prefix/mysql:9.7" ;;
+    mysql-8.0 | mysql-8.4) echo "$prefix/mysql:${1#mysql-}" ;;
     baton) echo "$prefix/baton:${BATON_IMAGE_TAG:-dev}" ;;
     writers) echo "$prefix/baton-writers:dev" ;;
     *) die "unknown image $1" ;;
+  esac
+}
+
+# recipe NAME: prints the folder with the Dockerfile.
+recipe() {
+  case $1 in
+    mysql-8.*) echo mysql-8 ;;
+    *) echo "$1" ;;
   esac
 }
 
@@ -40,12 +49,13 @@ program() {
 # inputs NAME: a line for everything that decides what is in the image.
 inputs() {
   local path
-  hash_of "$1"
+  hash_of "$(recipe "$1")"
   tag "$1"
-  declare -f fill_root context build_image | sha256sum
+  declare -f fill_root context add_tag build_image | sha256sum
   case $1 in
     pause) sha256sum </usr/bin/catatonit ;;
     mysql) basename "$(./mysql-rootfs.sh)" ;;
+    mysql-8.*) basename "$(./mysql-8-rootfs.sh "${1#mysql-}")" ;;
     baton | writers)
       path="$(program "$1")"
       sha256sum <"$path"
@@ -74,14 +84,26 @@ fill_root() {
 
 # context NAME FOLDER: everything that the Dockerfile copies.
 context() {
-  cp -r "$1/." "$2/"
+  cp -r "$(recipe "$1")/." "$2/"
   case $1 in
     pause) cp /usr/bin/catatonit "$2/" ;;
     # Hard links: the root file system is large and is never modified.
     mysql) cp -al "$(./mysql-rootfs.sh)" "$2/rootfs" ;;
+    mysql-8.*) cp -al "$(./mysql-8-rootfs.sh "${1#mysql-}")" "$2/rootfs" ;;
     baton) fill_root "$2/root" "$(program baton)" baton ;;
     writers) fill_root "$2/root" "$(program writers)" baton-writers ;;
   esac
+}
+
+# add_tag FOLDER TAG: gives the image in FOLDER/image.tar a second name.
+add_tag() {
+  local files="$1/unpacked" manifest
+  mkdir "$files"
+  tar -xf "$1/image.tar" -C "$files"
+  manifest="$(jq -c --arg tag "$2" '.[0].RepoTags += [$tag]' "$files/manifest.json")"
+  printf '%s\n' "$manifest" >"$files/manifest.json"
+  (cd "$files" && tar -cf ../image.tar -- *)
+  rm -r "$files"
 }
 
 # build_image NAME FOLDER: leaves FOLDER/image.tar.
@@ -93,6 +115,8 @@ build_image() {
   context "$name" "$folder/context"
   buildah "${store[@]}" bud --isolation chroot --quiet -t "$image" "$folder/context"
   buildah "${store[@]}" push --quiet "$image" "docker-archive:$folder/image.tar:$image"
+  # For a rolling update that is not an upgrade.
+  [ "$name" != mysql-8.4 ] || add_tag "$folder" "$image-again"
   rm -rf "$folder"/{context,store,runroot}
 }
 

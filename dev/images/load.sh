@@ -25,9 +25,10 @@ load_local() {
 # push ARCHIVE: to the registry. `skopeo login` beforehand, where it asks for one.
 push() {
   local image
-  image="$(tar -xOf "$1" manifest.json | jq -r '.[0].RepoTags[0]')"
   command -v skopeo >/dev/null || die "skopeo is missing, which pushes images: apt-get install skopeo"
-  step "pushing $image" "$BATON_CACHE/logs/push.log" skopeo copy "docker-archive:$1" "docker://$image"
+  for image in $(tar -xOf "$1" manifest.json | jq -r '.[0].RepoTags[]'); do
+    step "pushing $image" "$BATON_CACHE/logs/push.log" skopeo copy "docker-archive:$1" "docker://$image"
+  done
 }
 
 target="$("$kube/which.sh")"

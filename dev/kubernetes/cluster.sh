@@ -17,6 +17,8 @@ kube="$BATON_ROOT/dev/kubernetes"
 state="$BATON_RUN/kubernetes"
 pki="$state/pki"
 logs="$state/log"
+# For each PersistentVolume, the image NAME.img and its mount point NAME.
+volumes="$state/volumes"
 # Links to the kubectl and helm that belong to the running cluster.
 clients="$state/bin"
 # Pids are kept outside the checkout: `git clean` must not make us forget them.
@@ -31,7 +33,7 @@ api_service_ip=198.19.0.1
 dns_ip=198.19.0.10
 pod_range=198.18.1.0/24
 api_url="https://$node_ip:6443"
-export kube state pki logs clients pids netns kubeconfig node_ip node_name service_range \
+export kube state pki logs volumes clients pids netns kubeconfig node_ip node_name service_range \
   api_service_ip dns_ip pod_range api_url
 
 # take_turns: one script at a time may change the cluster of this checkout.

@@ -13,6 +13,18 @@ thaw() {
     while read -r file; do echo THAWED >"$file" || true; done
 }
 
+# loop_devices: prints the names of the loop devices of this cluster's volumes.
+loop_devices() {
+  { grep -lsF "$volumes/" /sys/block/loop*/loop/backing_file || true; } | cut -d/ -f4
+}
+no_loop_devices() { [ -z "$(loop_devices)" ]; }
+
+# reset_write_caches: provisioner.py turns flushes off, and the next user of a loop device would inherit that.
+reset_write_caches() {
+  local device
+  for device in $(loop_devices); do echo 'write back' >"/sys/block/$device/queue/write_cache"; done
+}
+
 # end_processes: the holder takes with it every process, mount and pod network.
 end_processes() {
   local parent child
@@ -55,8 +67,10 @@ take_turns
 [ -e "$pids" ] || [ -e "$netns" ] || [ -e "$state" ] || exit 0
 start=$(now_ms)
 thaw
+reset_write_caches
 end_processes
 remove_cgroups
 remove_mounts
+wait_until "the kernel to detach the loop devices" loop_devices no_loop_devices
 remove_files
 say "- local Kubernetes of this checkout removed in $(seconds_since "$start") s"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Adds a node to this checkout's control plane (containerd, kubelet, kube-proxy, the
-# scheduler and cluster DNS, all in the holder's namespaces) and waits until it is
-# Ready.
+# scheduler, cluster DNS and the volume provisioner, all in the holder's namespaces)
+# and waits until it is Ready.
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
@@ -87,6 +87,12 @@ start_dns() {
   ensure coredns "$coredns/coredns" -conf "$config/Corefile"
 }
 
+start_provisioner() {
+  alive provisioner && return 0
+  "$kube/enter.sh" kubectl apply --server-side --force-conflicts -f "$config/storage.yaml" >/dev/null
+  ensure provisioner /usr/bin/python3 "$kube/provisioner.py" "$api_url" "$pki" "$node_name" "$volumes"
+}
+
 prepare_cgroups
 set_cpu_weight
 prepare_mounts
@@ -95,5 +101,7 @@ start_containerd
 start_node
 "$BATON_ROOT/dev/images/load.sh" pause
 start_dns
+start_provisioner
 wait_for "the node" kubelet node_ready
+wait_for "the volume provisioner" provisioner alive provisioner
 wait_for "cluster DNS" coredns http_ok "http://$node_ip:8181/ready"

@@ -3,7 +3,7 @@
 # and so without the pod's or Kubernetes' help: KILL is a crash, STOP a hang, CONT
 # ends the hang. Only pods of this cluster can be hit.
 #
-# usage: dev/kubernetes/signal.sh SIGNAL NAMESPACE/POD [PROGRAM]     default: mysqld
+# usage: dev/kubernetes/signal.sh SIGNAL NAMESPACE/POD [PROGRAM]     default: mysqld; the instance manager is baton
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
@@ -17,10 +17,33 @@ if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
 else
   top=/sys/fs/cgroup/pids/$BATON_NAME
 fi
+
+# runs_program PID: a program that was started through the dynamic loader has the loader's name, and is its argument.
+runs_program() {
+  case "$(cat "/proc/$1/comm" 2>/dev/null)" in
+    "$program") return 0 ;;
+    ld.so | ld-linux* | ld-musl*) [ "$(loaded_program "$1")" = "$program" ] ;;
+    *) return 1 ;;
+  esac
+}
+
+# loaded_program PID: prints the file name of the loader's first argument that is not an option.
+loaded_program() {
+  local words
+  mapfile -d '' -s 1 words 2>/dev/null <"/proc/$1/cmdline" || return 0
+  set -- "${words[@]}"
+  while [[ ${1:-} == --* ]]; do
+    [ "$1" = --inhibit-cache ] || shift
+    shift || return 0
+  done
+  basename "${1:-}"
+}
+
 found=0
 while read -r pid; do
-  [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = "$program" ] || continue
-  kill "-$signal" "$pid"
+  runs_program "$pid" || continue
+  # A short-lived process, such as a probe, may have exited since.
+  kill "-$signal" "$pid" || [ ! -d "/proc/$pid" ]
   found=1
 done < <(find "$top" -path "*/pod$uid/*" -name cgroup.procs -exec cat {} +)
 [ "$found" = 1 ] || die "no program $program runs in $namespace/$pod"
