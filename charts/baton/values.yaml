@@ -75,10 +75,22 @@ fleets:
   # Let the operator read MysqlFleets, and create and delete MysqlClusters.
   enabled: false
 
+# MySQL servers that Baton creates and runs, for a MysqlCluster with spec.instances.
+instances:
+  # Let the operator create and delete pods and PersistentVolumeClaims, and write Secrets, in the namespaces that it
+  # manages. A pod can run as any ServiceAccount of its namespace, so consider setting `namespaces` too.
+  enabled: false
+
+# MysqlUser and MysqlDatabase, for existing servers as well as for instances.
+users:
+  # Let the operator manage accounts and databases, and write the Secrets of the accounts.
+  enabled: false
+
 rbac:
   create: true
   # If false, the chart creates objects only in `namespaces` and the release namespace. A cluster administrator must then
-  # install the CRDs (set crds.install to false). Jobs, fleets and Token authentication are not available.
+  # install the CRDs (set crds.install to false). Jobs, fleets, instances and Token authentication are
+  # not available.
   clusterWide: true
   # Let the operator read nodes, to find the zone and region of MySQL pods.
   nodes: true
@@ -197,6 +209,7 @@ networkPolicy:
   metricsFrom: []
   # Egress rules for the operator. Empty allows all. The operator needs the API server, DNS, every MySQL server,
   # the trace collector, and the DNS servers, proxies and inventories that clusters and fleets reference.
+  # With instances.enabled, the chart adds a rule for the instance managers (port 33070), but none for MySQL.
   egress: []
   # Egress rules for hook pods, with jobs.enabled. Empty allows all. Hooks need DNS and the systems that they call.
   # Ingress to hook pods is always denied.

@@ -36,6 +36,10 @@
 {{- end -}}
 {{- end -}}
 
+{{- /* "true" or empty. After `helm upgrade --reuse-values` from an older chart, these sections of the values are missing. */ -}}
+{{- define "baton.instancesEnabled" }}{{ if (.Values.instances).enabled }}true{{ end }}{{ end -}}
+{{- define "baton.usersEnabled" }}{{ if (.Values.users).enabled }}true{{ end }}{{ end -}}
+
 {{- /* Rejects conflicting values when the chart is rendered, before anything is applied. */ -}}
 {{- define "baton.check" -}}
 {{- if not .Values.rbac.clusterWide -}}
@@ -47,6 +51,9 @@
 {{- end -}}
 {{- if or .Values.jobs.enabled .Values.fleets.enabled -}}
 {{- fail "jobs.enabled and fleets.enabled require rbac.clusterWide=true, because their admission policies are cluster-scoped" -}}
+{{- end -}}
+{{- if include "baton.instancesEnabled" . -}}
+{{- fail "instances.enabled requires rbac.clusterWide=true, because its admission policy is cluster-scoped" -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.api -}}
@@ -206,6 +213,64 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+{{- if include "baton.instancesEnabled" . }}
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [create, delete]
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [get, list, create, patch, delete]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create, update]
+- apiGroups: [""]
+  resources: [podtemplates]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [services]
+  verbs: [delete]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, create, patch, delete]
+{{- end }}
+{{- if include "baton.usersEnabled" . }}
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlusers, mysqldatabases]
+  verbs: [get, list, watch, patch]
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlusers/status, mysqldatabases/status]
+  verbs: [get, patch, update]
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlusers/finalizers, mysqldatabases/finalizers]
+  verbs: [update]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create, update, patch]
+{{- end }}
+{{- end -}}
+
+{{- /* The namespaceSelector for the namespaces that the operator manages. */ -}}
+{{- define "baton.namespaceSelector" -}}
+{{- with .Values.namespaces -}}
+namespaceSelector:
+  matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: In
+      values: {{ toJson . }}
+{{- else -}}
+namespaceSelector: {}
+{{- end -}}
+{{- end -}}
+
+{{- /*
+A CEL expression: whether variables.new has `instances` that differ from those of variables.old in more than `count` and
+`stopped`. It iterates over the keys, so it also covers fields that are added later.
+*/ -}}
+{{- define "baton.celInstancesChanged" -}}
+variables.new.?instances.orValue(null) != null && variables.new.?instances != variables.old.?instances &&
+(variables.old.?instances.orValue(null) == null ||
+[variables.new.instances, variables.old.instances].exists(fields, fields.exists(key,
+!(key in ['count', 'stopped']) && variables.new.instances[?key] != variables.old.instances[?key])))
 {{- end -}}
 
 {{- /* RBAC rules of the Jobs that execute or complete a failover. */ -}}

@@ -157,6 +157,18 @@ spec:
             {{- . | nindent 12 }}
             {{- end }}
             {{- end }}
+            {{- if include "baton.instancesEnabled" . }}
+            - name: BATON_INSTANCE_IMAGE
+              value: {{ include "baton.image" . | quote }}
+            - name: BATON_INSTANCE_PULL_POLICY
+              value: {{ .Values.image.pullPolicy | quote }}
+            - name: BATON_INSTANCE_PULL_SECRETS
+              value: {{ include "baton.pullSecretNames" . | quote }}
+            {{- end }}
+            {{- if include "baton.usersEnabled" . }}
+            - name: BATON_USERS
+              value: "true"
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

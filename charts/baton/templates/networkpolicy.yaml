@@ -34,6 +34,17 @@ spec:
   {{- with .egress }}
   egress:
     {{- toYaml . | nindent 4 }}
+    {{- if include "baton.instancesEnabled" $ }}
+    # The instance managers.
+    - ports:
+        - port: 33070
+      to:
+        - podSelector:
+            matchExpressions:
+              - key: mysql.baton.dev/instance
+                operator: Exists
+          {{- include "baton.namespaceSelector" $ | nindent 10 }}
+    {{- end }}
   {{- end }}
 {{- if $.Values.jobs.enabled }}
 {{- range (include "baton.jobNamespaces" $ | fromJson).names }}

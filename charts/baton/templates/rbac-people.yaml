@@ -13,6 +13,12 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
     verbs: [get, list, watch]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqldatabases, mysqlusers]
+    verbs: [get, list, watch]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlclusters/scale]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -25,5 +31,23 @@ metadata:
 rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlclusters/scale]
+    verbs: [update, patch]
+---
+# A separate role, because a MysqlUser grants access to the data and a MysqlDatabase can drop it. The built-in roles edit
+# and admin have that access anyway: they can read the cluster's Secrets.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "baton.fullname" . }}-data
+  labels:
+    {{- include "baton.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqldatabases, mysqlusers]
     verbs: [create, update, patch, delete, deletecollection]
 {{- end }}

@@ -8,7 +8,7 @@ has a validation of its own, and any further ones need permission to get all obj
 {{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
 {{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
 {{- $slots := 12 }}
-{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled) }}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled (include "baton.instancesEnabled" .)) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -51,10 +51,21 @@ spec:
       expression: "variables.fleet ? '*' : ''"
     - name: newSource
       expression: variables.fleet && (oldObject == null || dyn(object.spec).source != dyn(oldObject.spec).source)
+    - name: newInstances
+      expression: >-
+        {{- include "baton.celInstancesChanged" . | nindent 8 }}
+    - name: instances
+      expression: "variables.newInstances ? variables.new.instances : dyn({})"
+    # Instances use the account in NAME-operator without naming it. That Secret can be older than the cluster, and open
+    # retained volumes. A fleet's clusters can have any name.
+    - name: generated
+      expression: >-
+        [variables.new, variables.old].all(spec, spec.?instances.orValue(null) == null) ? '' :
+        variables.fleet ? '*' : dyn(object.metadata).name + '-operator'
     # Whether the MySQL account is used with other addresses or for other purposes than before.
     - name: newUse
       expression: >-
-        variables.newSource ||
+        variables.newSource || variables.newInstances ||
         {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" }}
         variables.new.?{{ . }} != variables.old.?{{ . }} ||
         {{- end }}
@@ -72,7 +83,9 @@ spec:
           ? [dyn(object.spec).source.?http.?secretName.orValue(''), dyn(object.spec).source.?sql.?secretName.orValue('')] : []) +
         (variables.newUse
           ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
-             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue('')] : []) +
+             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
+             dyn(variables.generated)] : []) +
+        [variables.instances.?certificateSecretName.orValue('')] +
         {{- range $field, $key := dict "dns" "tsigSecretName" "consul" "secretName" }}
         (variables.new.?routing.?{{ $field }}.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
           variables.new.?routing.?{{ $field }} != variables.old.?routing.?{{ $field }})
@@ -90,6 +103,7 @@ spec:
       expression: >-
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
+        [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, (
           {{- range $resource, $kind := dict "secrets" "secret" "configmaps" "configMap" }}
@@ -113,7 +127,7 @@ spec:
       message: this change requires permission to get every object that it references
       reason: Forbidden
     {{- end }}
-    {{- range list "secrets" "configmaps" "serviceaccounts" "persistentvolumeclaims" }}
+    {{- range list "secrets" "configmaps" "serviceaccounts" "persistentvolumeclaims" "podtemplates" }}
     - expression: >-
         !variables.references{{ $slots }}.exists(r, r.startsWith('{{ . }}/')) ||
         authorizer.group('').resource('{{ . }}').namespace(request.namespace).check('get').allowed()
