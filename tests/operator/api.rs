@@ -2,6 +2,7 @@
 
 mod adapters;
 mod admission;
+mod admission_instances;
 mod cel;
 mod setup;
 #[path = "../support/examples.rs"]
