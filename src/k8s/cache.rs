@@ -8,6 +8,7 @@ mod kinds;
 mod list;
 mod metadata;
 mod parse;
+mod users;
 
 use std::{borrow::Cow, fmt::Debug};
 
@@ -20,7 +21,7 @@ use kube::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 
 pub(crate) use self::{
-    list::list_as,
+    list::{list_as, list_selected},
     metadata::{excess, lacks_finalizers},
 };
 use super::mirror;

@@ -40,3 +40,4 @@ mod restarted;
 mod routed;
 mod semi_sync;
 mod tenancy;
+mod users;

@@ -12,7 +12,9 @@ configMapGenerator:
   - name: argocd-cm
     files:
       - resource.customizations.health.mysql.baton.dev_MysqlCluster=health.lua
+      - resource.customizations.health.mysql.baton.dev_MysqlDatabase=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlFailover=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlFleet=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlOperation=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlSwitchover=health.lua
+      - resource.customizations.health.mysql.baton.dev_MysqlUser=health.lua

@@ -9,7 +9,8 @@ use super::page;
 
 const FOLDER: &str = "manifests/olm";
 /// One valid example of each kind, which OLM consoles offer as a template.
-const EXAMPLES: [&str; 6] = ["smallest", "failover-forced", "fleets", "operations", "registrations", "switchover"];
+const EXAMPLES: [&str; 8] =
+    ["smallest", "databases", "failover-forced", "fleets", "operations", "registrations", "switchover", "users"];
 /// Kinds that are copied into the bundle. Kinds that OLM rejects or creates itself are omitted, including the
 /// NetworkPolicy and the admission policies.
 const AS_THEY_ARE: [&str; 3] = ["ClusterRole", "PodDisruptionBudget", "Service"];

@@ -1,0 +1,136 @@
+//! Reconciles a `MysqlDatabase`.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Client, ResourceExt};
+use serde_json::{Value, json};
+
+use super::{
+    primary::Primary,
+    problem::Problem,
+    reconcile::{Managed, Peer},
+    sql::{Needs, Statement, check_name, identifier, is_system_schema},
+    stored::Stored,
+    watches::{self, Events},
+};
+use crate::{
+    api::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
+    mysql::dialect::quote,
+};
+
+impl Managed for MysqlDatabase {
+    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
+        watches::start(client, namespaces)
+    }
+
+    fn cluster_name(&self) -> &str {
+        &self.spec.cluster_name
+    }
+
+    /// Ignores the case, because `lower_case_table_names` can make two spellings the same database.
+    fn sql_name(&self) -> String {
+        name(self).to_lowercase()
+    }
+
+    fn origin(&self) -> Option<Origin> {
+        self.status.as_ref()?.origin
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    fn status_names(&self) -> Value {
+        json!({ "database": name(self) })
+    }
+
+    fn drops(&self, _: Origin) -> bool {
+        self.spec.when_deleted == WhenDeleted::Delete
+    }
+
+    fn check(&self) -> Result<(), Problem> {
+        let name = name(self);
+        if is_system_schema(&name) {
+            let message = format!("database {name} belongs to MySQL or Baton; choose another name");
+            return Err(Problem::stalled("ReservedName", message));
+        }
+        check_name("spec.name", &name)
+    }
+
+    async fn apply(stored: &mut Stored<Self>, primary: &mut Primary, _: &[Peer]) -> Result<String, Problem> {
+        let name = name(&stored.object);
+        let found = read(primary, &name).await?;
+        let origin = stored.object.origin().unwrap_or(if found.is_some() { Origin::Adopted } else { Origin::Created });
+        stored.manage(origin).await?;
+        if let Some(statement) = plan(&name, &stored.object.spec, found.as_ref()) {
+            primary.change(&statement).await?;
+        }
+        Ok(format!("database {name} exists"))
+    }
+
+    /// Keeps a database that another object still names, so that renaming the object loses no data.
+    async fn remove(&self, primary: &mut Primary, peers: &[Peer]) -> Result<(), Problem> {
+        let name = name(self);
+        if peers.iter().any(|peer| peer.sql_name == self.sql_name() && !peer.deleted) {
+            tracing::info!(cluster = %primary.cluster.key, database = name, "keeping a database that another MysqlDatabase names");
+            return Ok(());
+        }
+        self.check()?;
+        // `IF EXISTS` instead of a query, which would not show a database on which Baton has no privileges.
+        primary.change(&Statement::new(format!("DROP DATABASE IF EXISTS {}", identifier(&name)), needs())).await
+    }
+}
+
+fn name(database: &MysqlDatabase) -> String {
+    database.spec.name.clone().unwrap_or_else(|| database.name_any())
+}
+
+fn needs() -> Needs {
+    Needs::Use("CREATE, ALTER, DROP ON *.*".to_owned())
+}
+
+/// Returns the default character set and collation of the database, if it exists.
+async fn read(primary: &mut Primary, name: &str) -> Result<Option<[String; 2]>, Problem> {
+    let query = format!(
+        "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
+         WHERE LOWER(SCHEMA_NAME) = LOWER({})",
+        quote(name)
+    );
+    let rows = primary.rows::<3>(&query).await?;
+    let is_it = |found: &str| found == name || primary.lower_case_names && found.to_lowercase() == name.to_lowercase();
+    Ok(rows
+        .into_iter()
+        .find(|[found, ..]| is_it(found))
+        .map(|[_, character_set, collation]| [character_set, collation]))
+}
+
+/// Returns the statement that makes the database match the spec, or `None` if it does.
+fn plan(name: &str, spec: &MysqlDatabaseSpec, found: Option<&[String; 2]>) -> Option<Statement> {
+    let wanted = [("CHARACTER SET", &spec.character_set), ("COLLATE", &spec.collation)];
+    // Servers accept utf8 for utf8mb3, and report one or the other depending on their version.
+    let canonical = |name: &str| name.to_ascii_lowercase().replace("utf8mb3", "utf8");
+    let same =
+        |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| canonical(it) == canonical(found));
+    let verb = match found {
+        None => "CREATE",
+        Some(found) if wanted.iter().zip(found).all(|((_, wanted), found)| same(wanted, found)) => return None,
+        Some(_) => "ALTER",
+    };
+    let options = wanted.iter().filter_map(|(option, value)| Some(format!(" {option} {}", quote(value.as_ref()?))));
+    Some(Statement::new(format!("{verb} DATABASE {}{}", identifier(name), options.collect::<String>()), needs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_difference_causes_a_statement() {
+        let spec = serde_json::from_value(json!({ "clusterName": "shop", "characterSet": "UTF8" })).unwrap();
+        let planned = |found: Option<[&str; 2]>| {
+            plan("a`b", &spec, found.map(|found| found.map(str::to_owned)).as_ref()).map(|statement| statement.label)
+        };
+        assert_eq!(planned(None).unwrap(), "CREATE DATABASE `a``b` CHARACTER SET 'UTF8'");
+        assert_eq!(planned(Some(["latin1", "latin1_bin"])).unwrap(), "ALTER DATABASE `a``b` CHARACTER SET 'UTF8'");
+        assert_eq!(planned(Some(["utf8mb3", "utf8mb3_bin"])), None);
+    }
+}

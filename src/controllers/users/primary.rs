@@ -1,0 +1,153 @@
+//! A session on the writable primary of a cluster. Every change is checked against the cluster's current state, and
+//! expires with this process's leadership.
+
+use std::{sync::Arc, time::Duration};
+
+use mysql_async::Row;
+use secrecy::ExposeSecret;
+use tokio::time::Instant;
+
+use super::{
+    problem::Problem,
+    sql::{Needs, Statement, account_name},
+};
+use crate::{
+    controllers::{
+        cluster::{inputs, ownership::Ownership, validate::Desired},
+        shared::Shared,
+    },
+    core::model::{
+        id::{ClusterKey, ServerAddr},
+        version::Version,
+    },
+    mysql::{
+        error::SessionError,
+        session::{ConnectionHints, Session},
+    },
+};
+
+/// Timeout for connecting, for a query and for a change, in milliseconds.
+const TIMEOUT_MS: u64 = 5000;
+/// MySQL errors that mean a missing privilege: on a database, for `GRANT`, on a table, on a column, a global one, on a
+/// routine, to create a user by `GRANT`, and for `PROXY`.
+const DENIED: [u16; 8] = [1044, 1045, 1142, 1143, 1227, 1370, 1410, 1698];
+/// MySQL errors that clear by themselves: shutdown, lock wait timeout, deadlock, read-only (two codes) and a killed
+/// query.
+const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1290, 1836, 1317];
+/// MySQL's syntax error, which quotes a part of the statement.
+const ER_PARSE_ERROR: u16 = 1064;
+/// MySQL's error for a missing table.
+const ER_NO_SUCH_TABLE: u16 = 1146;
+/// Condition reason while the cluster cannot be changed.
+const NOT_READY: &str = "ClusterNotReady";
+
+/// A connection to the primary.
+pub(super) struct Primary {
+    /// The cluster's validated spec.
+    pub(super) cluster: Arc<Desired>,
+    /// Address of the server.
+    pub(super) addr: ServerAddr,
+    /// Whether the server compares database and table names in lower case.
+    pub(super) lower_case_names: bool,
+    shared: Shared,
+    session: Session,
+    /// Baton's own account, quoted.
+    account: String,
+}
+
+impl Primary {
+    /// Connects to the cluster's primary, if it is writable and no recovery runs.
+    pub(super) async fn connect(shared: &Shared, key: &ClusterKey) -> Result<Self, Problem> {
+        let shared = Shared { ownership: Some(shared.owners.subscribe(key)), ..shared.clone() };
+        let addr = writable_primary(&shared, key)?;
+        let cluster = shared.registry.resources(key).desired.ok_or_else(|| no_primary(key))?;
+        let (options, hints) = (inputs::options(&cluster.connect), ConnectionHints::default());
+        let session = Box::pin(Session::connect(&addr, &options, &hints, "baton/users", TIMEOUT_MS)).await;
+        let session = session.map_err(|error| {
+            let error = cluster.connect.redact(&error.message);
+            Problem::waiting(NOT_READY, format!("failed to connect to the primary {addr}: {error}"))
+        })?;
+        let mut primary = Self { cluster, addr, lower_case_names: false, shared, session, account: String::new() };
+        let query = "SELECT CURRENT_USER(), @@lower_case_table_names, @@global.read_only + 0";
+        let [account, lower_case, read_only] = primary.rows(query).await?.pop().ok_or_else(|| no_primary(key))?;
+        if read_only != "0" {
+            return Err(no_primary(key));
+        }
+        let (user, host) = account.rsplit_once('@').unwrap_or((account.as_str(), "%"));
+        (primary.account, primary.lower_case_names) = (account_name(user, host), lower_case != "0");
+        Ok(primary)
+    }
+
+    pub(super) fn version(&self) -> Version {
+        self.session.version
+    }
+
+    /// Runs a query, and returns its `N` columns as text. NULL becomes an empty string.
+    pub(super) async fn rows<const N: usize>(&mut self, query: &str) -> Result<Vec<[String; N]>, Problem> {
+        let label = "the query for accounts or databases";
+        let results = self.session.query(label, query, 1, TIMEOUT_MS).await;
+        let results = results.map_err(|error| self.problem(label, &read_accounts(), error))?;
+        Ok(results.iter().flatten().map(|row| std::array::from_fn(|index| text(row, index))).collect())
+    }
+
+    /// Executes a statement. After a problem that is not `stalled`, the session must not be used again.
+    pub(super) async fn change(&mut self, statement: &Statement) -> Result<(), Problem> {
+        let key = &self.cluster.key;
+        if writable_primary(&self.shared, key)? != self.addr {
+            return Err(no_primary(key));
+        }
+        let until = Instant::now() + self.shared.leadership_left().min(Duration::from_millis(TIMEOUT_MS));
+        let Statement { text, label, needs } = statement;
+        let changed = self.session.change(label, text.expose_secret(), until).await;
+        changed.map_err(|error| self.problem(label, needs, error))?;
+        tracing::info!(cluster = %key, server = %self.addr, statement = label, "changed a user or database");
+        Ok(())
+    }
+
+    /// Returns the problem that Baton's account lacks `needs`.
+    pub(super) fn denied(&self, failure: &str, needs: &Needs) -> Problem {
+        let message = format!("{failure}; run this on the primary: {}", needs.grant_to(&self.account));
+        Problem::stalled("MissingRights", message)
+    }
+
+    fn problem(&self, label: &str, needs: &Needs, error: SessionError) -> Problem {
+        let error = if error.code == Some(ER_PARSE_ERROR) { error.without_server_message() } else { error };
+        let failure = format!("{label} failed on {}: {error}", self.addr);
+        match error.code {
+            Some(code) if DENIED.contains(&code) => self.denied(&failure, needs),
+            Some(ER_NO_SUCH_TABLE) => Problem::stalled("TableMissing", format!("{failure}; create the table first")),
+            Some(code) if !TRANSIENT.contains(&code) && !error.came_too_late() => {
+                Problem::stalled("StatementFailed", failure)
+            }
+            Some(_) => Problem::waiting(NOT_READY, failure),
+            // The message of a timeout has a duration, which differs between attempts.
+            None => Problem::waiting(NOT_READY, format!("the primary {} did not respond to {label}", self.addr)),
+        }
+    }
+
+    pub(super) async fn close(self) {
+        self.session.close().await;
+    }
+}
+
+/// Returns the privilege with which Baton reads accounts and their grants.
+pub(super) fn read_accounts() -> Needs {
+    Needs::Use("SELECT ON mysql.*".to_owned())
+}
+
+fn text(row: &Row, index: usize) -> String {
+    let bytes = row.get_opt::<Vec<u8>, _>(index).and_then(Result::ok).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn writable_primary(shared: &Shared, key: &ClusterKey) -> Result<ServerAddr, Problem> {
+    if let Some(Ownership::Conflict(conflict)) = shared.ownership.as_ref().map(|ownership| ownership.borrow().clone()) {
+        return Err(Problem::waiting(NOT_READY, conflict.problem().message));
+    }
+    let view = shared.registry.view(key).filter(|view| view.recovering.is_none() && view.writable.value == Some(true));
+    view.and_then(|view| view.primary).filter(|_| shared.leads()).ok_or_else(|| no_primary(key))
+}
+
+fn no_primary(key: &ClusterKey) -> Problem {
+    Problem::waiting(NOT_READY, format!("waiting for MysqlCluster {} to have a writable primary", key.name))
+}

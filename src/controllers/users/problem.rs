@@ -1,0 +1,36 @@
+//! The reason why a user or database is not ready. `docs/users.md` lists the condition reasons.
+
+use crate::{core::report::reason::Reason, k8s::deadline::CallError};
+
+/// A failed reconciliation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Problem {
+    /// Condition reason in CamelCase.
+    pub(super) reason: &'static str,
+    /// Condition message. It never contains a password.
+    pub(super) message: String,
+    /// Whether a user has to act. Otherwise the reconciliation is retried soon.
+    pub(super) stalled: bool,
+}
+
+impl Problem {
+    /// Creates a problem that can clear without user action.
+    pub(super) fn waiting(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into(), stalled: false }
+    }
+
+    /// Creates a problem that a user has to fix.
+    pub(super) fn stalled(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into(), stalled: true }
+    }
+}
+
+impl From<CallError> for Problem {
+    fn from(error: CallError) -> Self {
+        if error.is_refusal() && !error.is_conflict() && !error.is_already_exists() {
+            Self::stalled("ApiRefused", error.to_string())
+        } else {
+            Self::waiting(Reason::ApiUnavailable.name(), error.to_string())
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The steps that users and databases share: choosing between objects with the same name, finding the primary, and
+//! deletion.
+
+use std::{fmt::Debug, sync::Arc, time::Duration};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    core::{DeserializeGuard, NamespaceResourceScope},
+    runtime::{controller::Action, reflector::Store},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::{RECHECK, primary::Primary, problem::Problem, stored::Stored, watches::Events};
+use crate::{
+    api::{MysqlCluster, mysql_user::Origin},
+    controllers::{cluster::mysql_cluster::Known, shared::Shared},
+    core::model::id::ClusterKey,
+    k8s::deadline::{CallError, call},
+};
+
+/// Pause before the next attempt while waiting for the cluster or the API server.
+const RETRY: Duration = Duration::from_secs(3);
+
+/// A kind whose objects stand for an account or a database.
+pub(super) trait Managed:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + Serialize
+    + DeserializeOwned
+    + Send
+    + Sync
+    + 'static
+{
+    /// Starts the watches of this kind.
+    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>>;
+    /// Returns `spec.clusterName`.
+    fn cluster_name(&self) -> &str;
+    /// Returns the name in MySQL, in a form that is equal for objects that mean the same account or database.
+    fn sql_name(&self) -> String;
+    /// Returns `status.origin`.
+    fn origin(&self) -> Option<Origin>;
+    /// Returns `status.conditions`.
+    fn conditions(&self) -> &[Condition];
+    /// Returns the status fields that follow from the spec, as a JSON object.
+    fn status_names(&self) -> Value;
+    /// Checks whether the account or database is dropped when the object is deleted.
+    fn drops(&self, origin: Origin) -> bool;
+    /// Refuses a spec that is invalid for every cluster.
+    fn check(&self) -> Result<(), Problem>;
+    /// Makes the primary match the spec, and returns the message of the `Ready` condition.
+    fn apply(
+        stored: &mut Stored<Self>,
+        primary: &mut Primary,
+        peers: &[Peer],
+    ) -> impl Future<Output = Result<String, Problem>> + Send;
+    /// Drops the account or database, if it exists.
+    fn remove(&self, primary: &mut Primary, peers: &[Peer]) -> impl Future<Output = Result<(), Problem>> + Send;
+    /// Prepares the deletion of an object whose account or database is retained.
+    fn retain(&self, _: &Client) -> impl Future<Output = Result<(), Problem>> + Send {
+        async { Ok(()) }
+    }
+}
+
+/// State that the reconciliations of one watch share.
+pub(super) struct Context<K: Managed> {
+    pub(super) shared: Shared,
+    pub(super) known: watch::Receiver<Known>,
+    pub(super) store: Store<DeserializeGuard<K>>,
+}
+
+/// An object of the same kind for the same cluster.
+#[derive(Debug, Clone)]
+pub(super) struct Peer {
+    pub(super) sql_name: String,
+    /// Whether the object has a `status.origin`.
+    pub(super) manages: bool,
+    pub(super) deleted: bool,
+    name: String,
+    created: Option<Time>,
+}
+
+impl Peer {
+    fn of(object: &impl Managed) -> Self {
+        Self {
+            sql_name: object.sql_name(),
+            manages: object.origin().is_some(),
+            deleted: object.meta().deletion_timestamp.is_some(),
+            name: object.name_any(),
+            created: object.creation_timestamp(),
+        }
+    }
+
+    /// The smallest rank wins. Creation times have a resolution of one second, so a tie goes to the object that already
+    /// works.
+    fn rank(&self) -> (Option<&Time>, bool, &str) {
+        (self.created.as_ref(), !self.manages, &self.name)
+    }
+}
+
+impl<K: Managed> Context<K> {
+    fn peers(&self, object: &K) -> Vec<Peer> {
+        let cached = self.store.state();
+        let is_peer = |other: &&K| {
+            other.meta().namespace == object.meta().namespace
+                && other.cluster_name() == object.cluster_name()
+                && other.meta().name != object.meta().name
+        };
+        cached.iter().filter_map(|other| other.0.as_ref().ok()).filter(is_peer).map(Peer::of).collect()
+    }
+
+    async fn primary(&self, key: &ClusterKey) -> Result<Primary, Problem> {
+        if !self.known.borrow().contains_key(key) {
+            let message = format!("waiting for MysqlCluster {}, which does not exist in this namespace", key.name);
+            return Err(Problem::waiting("ClusterNotFound", message));
+        }
+        Primary::connect(&self.shared, key).await
+    }
+}
+
+/// Reconciles one object, and returns when to do so again.
+pub(super) async fn reconcile<K: Managed>(cached: Arc<DeserializeGuard<K>>, context: Arc<Context<K>>) -> Action {
+    let (namespace, name) = (cached.namespace().unwrap_or_default(), cached.name_any());
+    match Box::pin(reconcile_stored(&namespace, &name, &context)).await {
+        Ok(action) => action,
+        Err(error) if error.is_conflict() || error.is_not_found() => Action::requeue(RETRY),
+        Err(error) => {
+            tracing::warn!(kind = %K::kind(&()), namespace, name, %error, "failed to reconcile a user or database; retrying");
+            Action::requeue(RECHECK)
+        }
+    }
+}
+
+async fn reconcile_stored<K: Managed>(namespace: &str, name: &str, context: &Context<K>) -> Result<Action, CallError> {
+    let stored = Stored::<K>::read(&context.shared.low_priority_client, namespace, name).await?;
+    let Some(mut stored) = stored else { return Ok(Action::await_change()) };
+    let key = ClusterKey { namespace: namespace.to_owned(), name: stored.object.cluster_name().to_owned() };
+    let result = if stored.object.meta().deletion_timestamp.is_none() {
+        apply(&mut stored, &key, context).await
+    } else if !stored.has_finalizer() {
+        return Ok(Action::await_change());
+    } else if let Err(problem) = finalize(&stored, &key, context).await {
+        let skip = "to delete only this object, set spec.whenDeleted to Retain";
+        Err(Problem { message: format!("the deletion is blocked ({skip}): {}", problem.message), ..problem })
+    } else {
+        stored.set_finalizer(false).await?;
+        return Ok(Action::await_change());
+    };
+    if context.shared.leads() {
+        stored.report(&result).await?;
+    }
+    Ok(Action::requeue(if result.is_err_and(|problem| !problem.stalled) { RETRY } else { RECHECK }))
+}
+
+async fn apply<K: Managed>(stored: &mut Stored<K>, key: &ClusterKey, context: &Context<K>) -> Result<String, Problem> {
+    stored.object.check()?;
+    let peers = context.peers(&stored.object);
+    if let Some(older) = older(&Peer::of(&stored.object), &peers) {
+        let (kind, name, sql_name) = (K::kind(&()), &older.name, &older.sql_name);
+        let message =
+            format!("the older {kind} {name} also names {sql_name}, so this one has no effect; delete one of the two");
+        return Err(Problem::stalled("Duplicate", message));
+    }
+    let mut primary = context.primary(key).await?;
+    let result = K::apply(stored, &mut primary, &peers).await;
+    primary.close().await;
+    result
+}
+
+/// Drops the account or database of a deleted object, unless it is retained or belongs to another object.
+async fn finalize<K: Managed>(stored: &Stored<K>, key: &ClusterKey, context: &Context<K>) -> Result<(), Problem> {
+    let (object, peers) = (&stored.object, context.peers(&stored.object));
+    let Some(origin) = object.origin() else { return Ok(()) };
+    if !object.drops(origin) {
+        return object.retain(&stored.client).await;
+    }
+    if older(&Peer::of(object), &peers).is_some() || is_gone(&stored.client, key).await? {
+        return Ok(());
+    }
+    let mut primary = context.primary(key).await?;
+    let result = object.remove(&mut primary, &peers).await;
+    primary.close().await;
+    result
+}
+
+/// Returns the object that wins against `own`, if there is one.
+fn older<'a>(own: &Peer, peers: &'a [Peer]) -> Option<&'a Peer> {
+    let rivals = peers.iter().filter(|peer| peer.sql_name == own.sql_name && peer.rank() < own.rank());
+    rivals.min_by_key(|peer| peer.rank())
+}
+
+/// Checks whether the cluster is deleted or being deleted. Asks the API server, because the cache is empty at first.
+async fn is_gone(client: &Client, key: &ClusterKey) -> Result<bool, CallError> {
+    let api = Api::<MysqlCluster>::namespaced(client.clone(), &key.namespace);
+    let cluster = call("read the MysqlCluster", api.get_metadata_opt(&key.name)).await?;
+    Ok(cluster.is_none_or(|cluster| cluster.metadata.deletion_timestamp.is_some()))
+}

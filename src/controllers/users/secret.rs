@@ -1,0 +1,163 @@
+//! Reads the password of a `MysqlUser` from its Secret, and keeps a generated Secret current.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::{ByteString, api::core::v1::Secret};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    api::{ObjectMeta, PostParams},
+};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use secrecy::{ExposeSecret, SecretString};
+
+use super::{password, primary::Primary, problem::Problem, sql::is_system_schema, user::user_name};
+use crate::{
+    api::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
+    k8s::deadline::call,
+};
+
+/// The keys that Baton maintains in a generated Secret. Other keys are left alone.
+const KEYS: [&str; 8] = ["username", "password", "host", "replica-host", "port", "database", "uri", "ca.crt"];
+/// Longest password that `caching_sha2_password` accepts, in bytes.
+const PASSWORD_LEN_MAX: usize = 256;
+/// The characters that are percent-encoded in a URI.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The addresses and the CA with which clients connect to a cluster.
+#[derive(Debug)]
+pub(super) struct Endpoint {
+    pub(super) host: Option<String>,
+    replica_host: Option<String>,
+    port: u16,
+    ca: Option<Vec<u8>>,
+}
+
+impl Endpoint {
+    pub(super) fn of(primary: &Primary) -> Self {
+        let cluster = &primary.cluster;
+        let dns_name = |service: &str| format!("{service}.{}.svc", cluster.key.namespace);
+        Self {
+            host: cluster.routing.as_ref().map(|it| dns_name(&it.service)).or_else(|| cluster.domain.clone()),
+            replica_host: cluster.routes.readers.as_ref().map(|it| dns_name(&it.service)),
+            port: cluster.routing.as_ref().map_or(primary.addr.port(), |it| it.port),
+            ca: cluster.connect.ca.as_ref().map(|ca| ca.0.clone()),
+        }
+    }
+}
+
+/// A password that is persisted in a Secret.
+pub(super) struct Credentials {
+    pub(super) password: SecretString,
+    /// Whether Baton generated the Secret.
+    pub(super) generated: bool,
+}
+
+/// Returns the name of the user's Secret.
+pub(super) fn name(user: &MysqlUser) -> String {
+    user.spec.secret_name.clone().unwrap_or_else(|| user.name_any())
+}
+
+/// Returns the password. Creates or updates a generated Secret first, which `user` owns if `owned` is true.
+pub(super) async fn ensure(
+    client: &Client,
+    user: &MysqlUser,
+    endpoint: &Endpoint,
+    owned: bool,
+) -> Result<Credentials, Problem> {
+    let (api, name) = (api(client, user), name(user));
+    let found = call("read the Secret", api.get_opt(&name)).await?;
+    let stored = found.as_ref().map(|secret| stored_password(&name, secret)).transpose()?.flatten();
+    if found.as_ref().is_some_and(|secret| !is_generated(secret, user)) {
+        let message = format!("Secret {name} has no password; set its key password, or choose another spec.secretName");
+        let password = stored.ok_or_else(|| Problem::stalled("SecretIncomplete", message))?;
+        return Ok(Credentials { password, generated: false });
+    }
+    let password = stored.map_or_else(password::generate, Ok)?;
+    let metadata = ObjectMeta { name: Some(name.clone()), ..ObjectMeta::default() };
+    let mut secret = found.clone().unwrap_or_else(|| Secret { metadata, ..Secret::default() });
+    secret.annotations_mut().insert(ANNOTATION_USER.to_owned(), user.name_any());
+    secret.labels_mut().insert(LABEL_CLUSTER.to_owned(), user.spec.cluster_name.clone());
+    set_owner(&mut secret, user, owned);
+    let data = secret.data.get_or_insert_default();
+    data.retain(|key, _| !KEYS.contains(&key.as_str()));
+    data.extend(content(user, password.expose_secret(), endpoint));
+    match found {
+        None => drop(call("create the Secret", api.create(&params(), &secret)).await?),
+        Some(found) if found != secret => {
+            drop(call("update the Secret", api.replace(&name, &params(), &secret)).await?)
+        }
+        Some(_) => {}
+    }
+    Ok(Credentials { password, generated: true })
+}
+
+/// Removes the owner reference from a generated Secret, so that it outlives `user`.
+pub(super) async fn release(client: &Client, user: &MysqlUser) -> Result<(), Problem> {
+    let (api, name) = (api(client, user), name(user));
+    let found = call("read the Secret", api.get_opt(&name)).await?;
+    if let Some(mut secret) = found.filter(|secret| is_generated(secret, user) && !secret.owner_references().is_empty())
+    {
+        set_owner(&mut secret, user, false);
+        call("update the Secret", api.replace(&name, &params(), &secret)).await?;
+    }
+    Ok(())
+}
+
+fn api(client: &Client, user: &MysqlUser) -> Api<Secret> {
+    Api::namespaced(client.clone(), &user.namespace().unwrap_or_default())
+}
+
+fn params() -> PostParams {
+    PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
+}
+
+fn is_generated(secret: &Secret, user: &MysqlUser) -> bool {
+    secret.annotations().get(ANNOTATION_USER) == user.metadata.name.as_ref()
+}
+
+fn set_owner(secret: &mut Secret, user: &MysqlUser, owned: bool) {
+    let mut owners = secret.metadata.owner_references.take().unwrap_or_default();
+    owners.retain(|owner| owner.kind != MysqlUser::kind(&()));
+    owners.extend(user.owner_ref(&()).filter(|_| owned));
+    secret.metadata.owner_references = Some(owners).filter(|owners| !owners.is_empty());
+}
+
+/// Returns the key `password` without trailing line breaks, or `None` if it is absent or empty.
+fn stored_password(name: &str, secret: &Secret) -> Result<Option<SecretString>, Problem> {
+    let Some(bytes) = secret.data.as_ref().and_then(|data| data.get("password")) else { return Ok(None) };
+    match str::from_utf8(&bytes.0).map(|text| text.trim_end_matches(['\r', '\n'])) {
+        Ok("") => Ok(None),
+        Ok(text) if text.len() <= PASSWORD_LEN_MAX && !text.contains('\0') => Ok(Some(text.into())),
+        _ => {
+            let message = format!(
+                "key password of Secret {name} must be UTF-8 text of at most {PASSWORD_LEN_MAX} bytes, without NUL"
+            );
+            Err(Problem::stalled("SecretIncomplete", message))
+        }
+    }
+}
+
+/// Returns the values of those [`KEYS`] that apply.
+fn content(user: &MysqlUser, password: &str, endpoint: &Endpoint) -> BTreeMap<String, ByteString> {
+    let named = user.spec.grants.iter().map(|grant| grant.database.as_str());
+    let databases: BTreeSet<_> = named.filter(|name| !name.contains('*') && !is_system_schema(name)).collect();
+    let database = databases.first().copied().filter(|_| databases.len() == 1);
+    let (username, port) = (user_name(user), endpoint.port.to_string());
+    let uri = endpoint.host.as_ref().map(|host| {
+        let [user, password, database] =
+            [username.as_str(), password, database.unwrap_or_default()].map(|part| utf8_percent_encode(part, RESERVED));
+        format!("mysql://{user}:{password}@{host}:{port}/{database}")
+    });
+    let texts = [
+        ("username", Some(username.as_str())),
+        ("password", Some(password)),
+        ("host", endpoint.host.as_deref()),
+        ("replica-host", endpoint.replica_host.as_deref()),
+        ("port", Some(port.as_str())),
+        ("database", database),
+        ("uri", uri.as_deref()),
+    ];
+    let values = texts.into_iter().map(|(key, text)| (key, text.map(str::as_bytes)));
+    let values = values.chain([("ca.crt", endpoint.ca.as_deref())]);
+    values.filter_map(|(key, value)| Some((key.to_owned(), ByteString(value?.to_vec())))).collect()
+}

@@ -1,0 +1,101 @@
+//! Writes the finalizer and the status of a user or database, by compare-and-swap and only if they differ.
+
+use jiff::Timestamp;
+use kube::{
+    Api, Client, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde_json::{Value, json};
+
+use super::{problem::Problem, reconcile::Managed};
+use crate::{
+    api::{
+        FIELD_MANAGER,
+        common::Truth,
+        mysql_user::{FINALIZER_DROP, Origin},
+    },
+    k8s::{
+        conditions::{self, DesiredCondition},
+        deadline::{CallError, call},
+    },
+};
+
+/// An object as the API server last returned it.
+pub(super) struct Stored<K> {
+    pub(super) object: K,
+    pub(super) client: Client,
+    api: Api<K>,
+}
+
+impl<K: Managed> Stored<K> {
+    /// Reads the object. The cached one is trimmed, and may lack the latest `status.origin`.
+    pub(super) async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Self>, CallError> {
+        let api = Api::<K>::namespaced(client.clone(), namespace);
+        let object = call("read the object", api.get_opt(name)).await?;
+        Ok(object.map(|object| Self { object, client: client.clone(), api }))
+    }
+
+    pub(super) fn has_finalizer(&self) -> bool {
+        self.object.finalizers().iter().any(|name| name == FINALIZER_DROP)
+    }
+
+    pub(super) async fn set_finalizer(&mut self, present: bool) -> Result<(), CallError> {
+        if self.has_finalizer() == present {
+            return Ok(());
+        }
+        let others = self.object.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER_DROP);
+        let finalizers: Vec<_> = others.chain(present.then_some(FINALIZER_DROP)).collect();
+        let patch =
+            json!({ "metadata": { "resourceVersion": self.object.resource_version(), "finalizers": finalizers } });
+        let name = self.object.name_any();
+        self.object = call("update the finalizers", self.api.patch(&name, &params(), &Patch::Merge(patch))).await?;
+        Ok(())
+    }
+
+    /// Records that this object manages its account or database, and adds the finalizer if that is dropped with it.
+    /// Both are persisted before the server is changed.
+    pub(super) async fn manage(&mut self, origin: Origin) -> Result<(), CallError> {
+        self.set_finalizer(self.object.drops(origin)).await?;
+        self.set_origin(Some(origin)).await
+    }
+
+    pub(super) async fn set_origin(&mut self, origin: Option<Origin>) -> Result<(), CallError> {
+        self.patch_status(json!({ "origin": origin })).await.map(drop)
+    }
+
+    /// Writes the conditions for the result of a reconciliation, and logs a change.
+    pub(super) async fn report(&mut self, result: &Result<String, Problem>) -> Result<(), CallError> {
+        let (reason, message, stalled) = match result {
+            Ok(message) => ("Ready", message, false),
+            Err(problem) => (problem.reason, &problem.message, problem.stalled),
+        };
+        let wanted = [("Ready", result.is_ok()), ("Reconciling", result.is_err() && !stalled), ("Stalled", stalled)];
+        let wanted = wanted.map(|(type_, holds)| DesiredCondition::new(type_, Truth::from(holds), reason, message));
+        let generation = self.object.meta().generation;
+        let mut status = self.object.status_names();
+        status["observedGeneration"] = json!(generation);
+        status["conditions"] =
+            json!(conditions::render(self.object.conditions(), &wanted, generation, Timestamp::now()));
+        if self.patch_status(status).await? {
+            let (kind, namespace, name) = (K::kind(&()), self.object.namespace(), self.object.name_any());
+            tracing::info!(%kind, namespace, name, reason, detail = message, "the status of a user or database changed");
+        }
+        Ok(())
+    }
+
+    /// Merges `fields` into the status. Returns whether any of them differed.
+    async fn patch_status(&mut self, fields: Value) -> Result<bool, CallError> {
+        let stored = json!(self.object);
+        if fields.as_object().into_iter().flatten().all(|(field, value)| stored["status"][field] == *value) {
+            return Ok(false);
+        }
+        let patch = json!({ "metadata": { "resourceVersion": self.object.resource_version() }, "status": fields });
+        let name = self.object.name_any();
+        self.object = call("write the status", self.api.patch_status(&name, &params(), &Patch::Merge(patch))).await?;
+        Ok(true)
+    }
+}
+
+fn params() -> PatchParams {
+    PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() }
+}

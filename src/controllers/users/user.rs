@@ -1,0 +1,190 @@
+//! Reconciles a `MysqlUser`: reads the account, persists the Secret, and executes the planned statements.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Client, ResourceExt};
+use secrecy::{ExposeSecret, SecretString};
+use serde_json::{Value, json};
+
+use super::{
+    account::{self, Account},
+    grants::{self, Grants, Naming},
+    password,
+    plan::{self, Wanted},
+    primary::Primary,
+    problem::Problem,
+    reconcile::{Managed, Peer},
+    secret::{self, Endpoint},
+    sql::{Statement, account_name},
+    stored::Stored,
+    watches::{self, Events},
+};
+use crate::api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin};
+
+/// Keeps `GRANT` from creating an account without a password on MySQL 5.7, if the account was dropped meanwhile.
+const NO_AUTO_CREATE_USER: &str = "SET SESSION sql_mode = CONCAT(@@session.sql_mode, ',NO_AUTO_CREATE_USER')";
+
+impl Managed for MysqlUser {
+    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
+        watches::start(client, namespaces)
+    }
+
+    fn cluster_name(&self) -> &str {
+        &self.spec.cluster_name
+    }
+
+    fn sql_name(&self) -> String {
+        format!("{}@{}", user_name(self), host(self))
+    }
+
+    fn origin(&self) -> Option<Origin> {
+        self.status.as_ref()?.origin
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    fn status_names(&self) -> Value {
+        json!({ "account": self.sql_name(), "secretName": secret::name(self) })
+    }
+
+    fn drops(&self, origin: Origin) -> bool {
+        self.spec.when_deleted.map_or(origin == Origin::Created, |policy| policy == WhenDeleted::Delete)
+    }
+
+    fn check(&self) -> Result<(), Problem> {
+        let name = user_name(self).to_lowercase();
+        if name == "root" || name.starts_with("mysql.") || name.starts_with("baton_") {
+            return Err(reserved(self));
+        }
+        grants::wanted(&self.spec.grants, Naming::default()).map(drop)
+    }
+
+    async fn apply(stored: &mut Stored<Self>, primary: &mut Primary, peers: &[Peer]) -> Result<String, Problem> {
+        let user = stored.object.clone();
+        check_cluster(&user, primary)?;
+        if !primary.version().mysql_since((8, 0, 0)) {
+            primary.rows::<0>(NO_AUTO_CREATE_USER).await?;
+        }
+        let (name, host) = (user_name(&user), host(&user));
+        let (account, found) = (account_name(&name, &host), account::read(primary, &name, &host).await?);
+        let origin = match user.origin() {
+            Some(origin) => origin,
+            None => plan::admit(
+                &account,
+                user.spec.adopt,
+                found.as_ref(),
+                namesake(primary, &name, peers).await?.as_deref(),
+            )?,
+        };
+        let grants = grants::wanted(&user.spec.grants, account::naming(primary).await?)?;
+        let endpoint = Endpoint::of(primary);
+        let credentials = secret::ensure(&stored.client, &user, &endpoint, user.drops(origin)).await?;
+        let keep_s = user.spec.keep_old_password.map_or(0, |keep| keep.as_ms().div_ceil(1000));
+        let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
+        let password = &credentials.password;
+        let wanted = Wanted { account: &account, spec: &user.spec, password, grants: &grants, keep_old_s };
+        let statements = match &found {
+            Some(found) => wanted.changes(found, has_password(&account, found, password).await?),
+            None => grants::changes(&account, &Grants::new(), &grants),
+        };
+        stored.manage(origin).await?;
+        if found.is_none() {
+            create(stored, primary, &wanted).await?;
+        }
+        execute(primary, &statements).await?;
+        let notes = [
+            (
+                credentials.generated && endpoint.host.is_none(),
+                "; the Secret has no host and uri, because the MysqlCluster has neither routing.primaryService nor domain",
+            ),
+            (keep_old_s < keep_s, "; spec.keepOldPassword has no effect before MySQL 8.0.14"),
+            (found.is_some_and(|found| found.locked), "; the account is locked, which Baton does not change"),
+        ];
+        let notes: String = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
+        Ok(format!("account {account} has the password in Secret {}{notes}", secret::name(&user)))
+    }
+
+    async fn remove(&self, primary: &mut Primary, _: &[Peer]) -> Result<(), Problem> {
+        check_cluster(self, primary)?;
+        let text = format!("DROP USER IF EXISTS {}", account_name(&user_name(self), &host(self)));
+        primary.change(&Statement::new(text, plan::create_user())).await
+    }
+
+    async fn retain(&self, client: &Client) -> Result<(), Problem> {
+        secret::release(client, self).await
+    }
+}
+
+/// Returns the MySQL user name.
+pub(super) fn user_name(user: &MysqlUser) -> String {
+    user.spec.name.clone().unwrap_or_else(|| user.name_any())
+}
+
+/// Returns the host part in lower case, as MySQL stores it.
+fn host(user: &MysqlUser) -> String {
+    user.spec.host.to_lowercase()
+}
+
+fn reserved(user: &MysqlUser) -> Problem {
+    let message = format!("the user name {} is reserved for MySQL or Baton; choose another name", user_name(user));
+    Problem::stalled("ReservedName", message)
+}
+
+/// Refuses a server whose accounts Baton cannot manage, and the user names in the cluster's credentials.
+fn check_cluster(user: &MysqlUser, primary: &Primary) -> Result<(), Problem> {
+    if !primary.version().mysql_since((5, 7, 8)) {
+        let message = format!(
+            "MysqlUser needs MySQL 5.7 or later, but the primary runs {}; create the account with SQL",
+            primary.version()
+        );
+        return Err(Problem::stalled("Unsupported", message));
+    }
+    let (connect, name) = (&primary.cluster.connect, user_name(user));
+    let mut own = [&connect.account].into_iter().chain(&connect.account_before).chain(&connect.replication);
+    if own.any(|account| account.user == name) { Err(reserved(user)) } else { Ok(()) }
+}
+
+/// Returns an account with this user name that no other `MysqlUser` manages.
+async fn namesake(primary: &mut Primary, name: &str, peers: &[Peer]) -> Result<Option<String>, Problem> {
+    let is_managed = |host: &str| peers.iter().any(|peer| peer.manages && peer.sql_name == format!("{name}@{host}"));
+    let hosts = account::hosts(primary, name).await?;
+    Ok(hosts.iter().find(|host| !is_managed(host)).map(|host| account_name(name, host)))
+}
+
+/// Checks whether `password` is the account's primary password. Hashes on another thread, so that no probe waits.
+async fn has_password(account: &str, found: &Account, password: &SecretString) -> Result<bool, Problem> {
+    let (plugin, hash, password) = (found.plugin.clone(), found.hash.clone(), password.clone());
+    let compare = move || password::matches(&plugin, hash.expose_secret(), password.expose_secret().as_bytes());
+    tokio::task::spawn_blocking(compare).await.ok().flatten().ok_or_else(|| {
+        let message = format!(
+            "the password of {account} is stored by {} in a format that Baton cannot verify; change the account to \
+             caching_sha2_password with its default format, or to mysql_native_password",
+            found.plugin
+        );
+        Problem::stalled("Unsupported", message)
+    })
+}
+
+/// Creates the account. If the server refuses, the object gives up the name, so that it does not take over an account
+/// that is created by hand later.
+async fn create(stored: &mut Stored<MysqlUser>, primary: &mut Primary, wanted: &Wanted<'_>) -> Result<(), Problem> {
+    let created = primary.change(&wanted.create()).await;
+    if created.as_ref().is_err_and(|problem| problem.stalled) {
+        stored.set_origin(None).await?;
+    }
+    created
+}
+
+/// Executes the statements, and returns the first problem. A statement that the server refuses, such as a grant on a
+/// missing table, does not block the others.
+async fn execute(primary: &mut Primary, statements: &[Statement]) -> Result<(), Problem> {
+    let mut result = Ok(());
+    for statement in statements {
+        match primary.change(statement).await {
+            Err(problem) if !problem.stalled => return Err(problem),
+            changed => result = result.and(changed),
+        }
+    }
+    result
+}

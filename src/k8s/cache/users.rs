@@ -1,0 +1,25 @@
+//! The fields that the operator keeps of a `MysqlUser` and a `MysqlDatabase`. The cache only triggers reconciliations
+//! and finds objects with the same name. A reconciliation reads the complete object.
+
+use kube::{Resource, core::DeserializeGuard};
+
+use super::{Trim, metadata};
+use crate::api::{MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus};
+
+impl Trim for DeserializeGuard<MysqlUser> {
+    fn trim(&mut self) {
+        metadata::trim(self.meta_mut());
+        let Ok(user) = &mut self.0 else { return };
+        user.spec.grants = Vec::new();
+        user.status = user.status.take().map(|all| MysqlUserStatus { origin: all.origin, ..Default::default() });
+    }
+}
+
+impl Trim for DeserializeGuard<MysqlDatabase> {
+    fn trim(&mut self) {
+        metadata::trim(self.meta_mut());
+        let Ok(database) = &mut self.0 else { return };
+        database.status =
+            database.status.take().map(|all| MysqlDatabaseStatus { origin: all.origin, ..Default::default() });
+    }
+}
