@@ -4,6 +4,7 @@
 pub mod cluster;
 pub mod gitops;
 pub mod history;
+pub(crate) mod instances;
 pub mod operation;
 pub(crate) mod pods;
 pub mod record;

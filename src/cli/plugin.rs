@@ -6,6 +6,7 @@ mod arguments;
 use std::{
     env,
     io::{self, BufRead, IsTerminal, Write},
+    os::unix::process::CommandExt,
     path::Path,
     process::ExitCode,
 };
@@ -18,7 +19,7 @@ use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
     Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, doctor, explain, failover, history, logs,
-    maintenance, pause, report, simulate, status, switchover, topology,
+    maintenance, pause, report, rollout, simulate, sql, status, switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -66,9 +67,10 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
         Err(error) => return fail(&error.to_string(), 1),
     };
     let ConnectionFlags { namespace, context, kubeconfig } = plugin.flags;
+    let target = Target { kubeconfig, context, namespace };
     let outcome = runtime.block_on(async {
-        let access = Access::new(Target { kubeconfig, context, namespace }).await?;
-        Box::pin(command(&mut Session { access, terminal: terminal() }, plugin.command)).await
+        let access = Access::new(target.clone()).await?;
+        Box::pin(command(&mut Session { access, terminal: terminal() }, &target, plugin.command)).await
     });
     match outcome {
         Ok(ended) => ExitCode::from(ended.code()),
@@ -78,7 +80,7 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
     }
 }
 
-async fn command(session: &mut Session, command: Command) -> Result<CommandOutcome, PluginError> {
+async fn command(session: &mut Session, target: &Target, command: Command) -> Result<CommandOutcome, PluginError> {
     match command {
         Command::Status(args) => status::run(session, &args.into()).await,
         Command::Topology(args) => topology::run(session, &args.into()).await,
@@ -87,6 +89,17 @@ async fn command(session: &mut Session, command: Command) -> Result<CommandOutco
         Command::Doctor { cluster, print } => doctor::run(session, cluster.as_deref(), print.output()).await,
         Command::Switchover(args) => switchover::run(session, &args.into()).await,
         Command::Failover(args) => failover::run(session, &args.into()).await,
+        Command::Sql(args) => {
+            // `exec` replaces this process, and returns only if that fails.
+            let error = sql::kubectl(&session.access, target, &args.into()).await?.exec();
+            Err(PluginError::Usage(format!("failed to run kubectl: {error}; install it in a directory of PATH")))
+        }
+        Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
+        Command::Restart(args) => {
+            let wait = (!args.no_wait).then(|| args.rollout.timeout());
+            rollout::restart(session, &args.rollout.cluster, wait).await
+        }
+        Command::RotatePasswords { cluster } => rollout::rotate_passwords(session, &cluster).await,
         Command::Pause(args) => pause::run(session, &args.into_args(true)).await,
         Command::Resume(args) => pause::run(session, &args.into_args(false)).await,
         Command::Maintenance(args) => maintenance::run(session, &args.into()).await,

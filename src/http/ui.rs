@@ -9,6 +9,7 @@ mod audit;
 mod cluster;
 mod files;
 mod form;
+mod instances;
 mod lists;
 mod live;
 mod operations;
@@ -18,6 +19,7 @@ mod recovery;
 mod redirects;
 mod state;
 mod text;
+mod topology;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -94,6 +96,7 @@ impl Cluster {
             .as_ref()
             .map(|picture| PodNames::from_cache(&picture.policy, &picture.snapshot))
             .unwrap_or_default()
+            .with_instances(&self.object)
     }
 }
 
@@ -149,6 +152,11 @@ impl Part {
     fn new(id: impl Into<String>, template: &impl Template) -> Self {
         // Rendering fails only on a write error, which cannot happen when writing to a `String`.
         Self { id: id.into(), html: template.render().unwrap_or_default().into() }
+    }
+
+    /// Returns a placeholder for a part without content, which a live update can replace later.
+    fn hidden(id: &'static str) -> Self {
+        Self { id: id.to_owned(), html: format!("<section id=\"{id}\" hidden></section>").into() }
     }
 }
 

@@ -11,10 +11,10 @@ use super::{CommandOutcome, Output, PluginError, Session, output, table::indente
 use crate::{
     api::{
         MysqlCluster,
-        mysql_cluster::{AnalysisStatus, TlsMode},
+        mysql_cluster::{AnalysisStatus, TlsMode, instances::names::UP_TO_DATE},
     },
     core::{diagnose::analysis::Code, model::network::Network, report::reason::Reason},
-    render::{cluster::condition, pods::PodNames, times},
+    render::{cluster::condition, instances, pods::PodNames, times},
 };
 
 /// The runbook, with one section per analysis code.
@@ -34,6 +34,7 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
         Some(name) => vec![session.access.reader(output).get(name).await?],
         None => session.access.reader(output).all().await?,
     };
+    let clusters: Vec<_> = clusters.into_iter().map(MysqlCluster::with_generated_names).collect();
     let now = session.now();
     let pods = session.access.pod_names_of_each(&clusters).await;
     let found: Vec<_> = clusters.iter().zip(&pods).map(|(cluster, pods)| examine(cluster, pods, now)).collect();
@@ -102,12 +103,15 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     analyses.chunk_by(|one, next| one.code == next.code)
 }
 
-/// Returns the `FailoverReady` and `Durable` conditions that are not `True`.
+/// Returns the `FailoverReady` and `Durable` conditions that are not `True`, and `UpToDate` if the rollout is blocked.
 fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.
     let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
-    conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason))
+    let conditions = conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason));
+    let active = instances::inactive(cluster).is_none();
+    let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
+    conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.

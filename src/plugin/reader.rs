@@ -12,7 +12,9 @@ use super::{
     session::{Access, Kind, api_call},
 };
 use crate::{
-    api::{MysqlCluster, MysqlFailover, MysqlRegistration},
+    api::{
+        LABEL_CLUSTER, MysqlCluster, MysqlFailover, MysqlRegistration, mysql_cluster::instances::names::LABEL_INSTANCE,
+    },
     core::report::printable,
     render::pods::PodNames,
 };
@@ -56,17 +58,24 @@ impl Access {
         self.reader(Output::Text).records(cluster).await
     }
 
-    /// Lists the pods of a cluster that has a `podSelector`. Names are only a convenience, so a failed request returns
-    /// none, and servers are shown by address.
+    /// Returns the names of a cluster's instances and of the pods that its `podSelector` selects. Names are only a
+    /// convenience, so after a failed request only the instances in the status are named.
     pub(super) async fn pod_names(&self, cluster: &MysqlCluster) -> PodNames {
-        let Some(Ok(selector)) = cluster.spec.pod_selector.clone().map(Selector::try_from) else {
-            return PodNames::default();
-        };
+        let selected = cluster.spec.pod_selector.clone().and_then(|selector| Selector::try_from(selector).ok());
+        let selected = selected.map(|selector| ListParams::default().labels_from(&selector));
+        let own = format!("{LABEL_CLUSTER}={},{LABEL_INSTANCE}", cluster.name_any());
+        let own = cluster.spec.instances.as_ref().map(|_| ListParams::default().labels(&own));
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or(&self.namespace);
         let api = Api::<Pod>::namespaced(self.client.clone(), namespace);
-        let params = ListParams::default().labels_from(&selector);
-        let pods = api_call("list the MySQL pods", api.list(&params)).await;
-        pods.map(|pods| PodNames::from_pods(&pods.items, cluster.spec.port)).unwrap_or_default()
+        let mut pods = Vec::new();
+        for params in selected.into_iter().chain(own) {
+            let found = api_call("list the MySQL pods", api.list(&params)).await;
+            pods.extend(found.map(|found| found.items).unwrap_or_default());
+        }
+        // A pod can match both selectors.
+        pods.sort_by_key(Pod::name_any);
+        pods.dedup_by_key(|pod| pod.name_any());
+        PodNames::from_pods(&pods, cluster.spec.port).with_instances(cluster)
     }
 
     /// Returns the pod names of the cluster `name`, or none if it cannot be read.

@@ -25,9 +25,9 @@ use super::{
     table::table,
 };
 use crate::{
-    api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover},
+    api::{MysqlCluster, MysqlDatabase, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, MysqlUser},
     core::report::printable,
-    render::pods::PodNames,
+    render::{instances, pods::PodNames},
 };
 
 /// Arguments of `report`.
@@ -95,14 +95,22 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     operations.retain(|one| one.spec.cluster_name == *name);
     let mut registrations: Vec<MysqlRegistration> = reader.all().await.unwrap_or_default();
     registrations.retain(|one| one.name_any() == *name);
+    // An older operator does not have these kinds.
+    let mut users: Vec<MysqlUser> = reader.all().await.unwrap_or_default();
+    users.retain(|one| one.spec.cluster_name == *name);
+    let mut databases: Vec<MysqlDatabase> = reader.all().await.unwrap_or_default();
+    databases.retain(|one| one.spec.cluster_name == *name);
     let mut names: Vec<_> = records.iter().map(MysqlFailover::name_any).collect();
     names.extend(switchovers.iter().map(ResourceExt::name_any).chain([name.clone()]));
+    names.extend(instances::all(&cluster).iter().map(|instance| instance.name.clone()));
     let mut resources = Vec::new();
     add(&mut resources, "clusters", std::slice::from_ref(&cluster))?;
     add(&mut resources, "failovers", &records)?;
     add(&mut resources, "switchovers", &switchovers)?;
     add(&mut resources, "operations", &operations)?;
     add(&mut resources, "registrations", &registrations)?;
+    add(&mut resources, "users", &users)?;
+    add(&mut resources, "databases", &databases)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
     let missing = |error: PluginError| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;

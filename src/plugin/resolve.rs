@@ -4,7 +4,7 @@ use kube::ResourceExt;
 
 use super::{Access, PluginError};
 use crate::{
-    api::{MysqlCluster, MysqlFailover},
+    api::{MysqlCluster, MysqlFailover, mysql_cluster::Instances},
     render::pods::PodNames,
 };
 
@@ -72,4 +72,21 @@ pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Res
             Err(PluginError::Usage(format!("{text} matches several servers; use one of {}", several.join(", "))))
         }
     }
+}
+
+/// Returns `spec.instances`, for a command that works only on the servers that Baton runs.
+pub(super) fn instances(cluster: &MysqlCluster) -> Result<&Instances, PluginError> {
+    cluster.spec.instances.as_ref().ok_or_else(|| {
+        let name = cluster.name_any();
+        PluginError::Usage(format!("{name} has no spec.instances; this command works only on servers that Baton runs"))
+    })
+}
+
+/// Checks that the cluster has instances, and that they are not stopped.
+pub(super) fn running_instances(cluster: &MysqlCluster) -> Result<(), PluginError> {
+    if instances(cluster)?.stopped {
+        let name = cluster.name_any();
+        return Err(PluginError::Usage(format!("{name} is stopped; set spec.instances.stopped to false to start it")));
+    }
+    Ok(())
 }

@@ -1,5 +1,7 @@
 //! `kubectl baton status`: lists clusters, or shows one cluster in detail.
 
+mod instances;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -16,6 +18,7 @@ use crate::{
     },
     render::{
         cluster::{advice, condition, problems, quarantine_reason, worst},
+        instances::{inactive, rollout},
         pods::PodNames,
         record, times,
     },
@@ -79,6 +82,10 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
     if args.everywhere {
         heads.insert(0, "NAMESPACE");
     }
+    let managed = clusters.iter().any(|cluster| rollout(cluster).is_some());
+    if managed {
+        heads.extend(["INSTANCES", "PROGRESS"]);
+    }
     if wide {
         heads.extend(["DOMAIN", "READY-MESSAGE", "FAILOVER-MESSAGE"]);
     }
@@ -105,6 +112,11 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
         if args.everywhere {
             row.insert(0, cluster.namespace().unwrap_or_default());
         }
+        if managed {
+            let rollout = status.rollout.unwrap_or_default();
+            let blocked = rollout.problem.map(|problem| format!("blocked: {}", problem.reason));
+            row.extend([rollout.ready, blocked.or(rollout.progress).unwrap_or_default()]);
+        }
         if wide {
             row.extend([status.domain.unwrap_or_default(), message("Ready"), message("FailoverReady")]);
         }
@@ -120,6 +132,9 @@ pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     let Some(status) = &cluster.status else {
         return format!("{name}: no status yet; check that the operator is running and watches this namespace\n");
     };
+    if let Some(ready) = inactive(cluster) {
+        return format!("{name}: {}\n", ready.reason.to_lowercase());
+    }
     let primary = status
         .primary
         .as_deref()
@@ -131,13 +146,16 @@ pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     format!("{name}: {primary}{epoch}{domain}\n{pause}")
 }
 
-/// Formats one cluster's conditions, servers, problems, quarantined servers, and latest failover and switchover.
+/// Formats one cluster's conditions, servers, instances, problems, quarantined servers, and latest failover and
+/// switchover.
 fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let parts = [
         headline(cluster, pods),
         conditions(&status, pods, now),
         servers(&status, pods),
+        instances::list(cluster),
+        instances::rollout(cluster, now),
         problem_list(&status.analyses, pods, now),
         quarantined(&status.quarantined, pods),
         last(records, pods, now),

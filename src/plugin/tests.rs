@@ -9,7 +9,7 @@ use futures::FutureExt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Access, Output, Session, Terminal, Wait, maintenance, status};
+use super::{Access, Output, Session, Terminal, Wait, doctor, maintenance, resolve, status};
 use crate::{
     api::{MysqlCluster, MysqlFailover},
     testing::api_server::{self, ApiServer},
@@ -55,6 +55,23 @@ pub(super) fn healthy() -> Value {
             ],
         },
     })
+}
+
+/// Returns a healthy cluster of the instances `shop-1` to `shop-3`, at `10.0.0.1` to `10.0.0.3`.
+pub(super) fn managed() -> Value {
+    let mut cluster: Value = serde_json::from_str(&healthy().to_string().replace("\"db-", "\"10.0.0.")).unwrap();
+    cluster["spec"] = json!({ "instances": { "count": 3, "image": "mysql:8.4", "storage": { "size": "1Gi" } } });
+    let instance = |number: u32| {
+        json!({ "name": format!("shop-{number}"), "membership": "Member", "state": "Running", "version": "8.4.6",
+            "role": if number == 1 { "Primary" } else { "Replica" }, "address": format!("10.0.0.{number}:3306"),
+            "volumeUsedPercent": 35 })
+    };
+    let status = &mut cluster["status"];
+    status["instances"] = json!([instance(1), instance(2), instance(3)]);
+    status["rollout"] = json!({ "count": 3, "ready": "3/3", "updated": 3, "selector": "", "lastNumber": 3,
+        "revision": "a", "revisions": [{ "name": "a", "podHash": "p", "image": "mysql:8.4", "resources": {} }] });
+    status["conditions"].as_array_mut().unwrap().push(condition("UpToDate", "True", "UpToDate", ""));
+    cluster
 }
 
 pub(super) fn set(cluster: &mut Value, kind: &str, status: &str, reason: &str, message: &str) {
@@ -330,4 +347,66 @@ async fn pod_name_argument_is_stored_as_an_address() {
     maintenance::run(&mut session(&server).0, &args).await.unwrap();
     let stored = server.object("mysqlclusters", "prod", "shop").unwrap();
     assert_eq!(stored["spec"]["maintenance"][0]["servers"], json!(["10.0.0.2:3306"]));
+}
+
+#[tokio::test]
+async fn status_shows_instances_the_rollout_and_retained_claims() {
+    let mut cluster = managed();
+    let cloning = json!({ "name": "shop-5", "membership": "Pending", "state": "Cloning", "clonePercent": 40 });
+    cluster["status"]["instances"].as_array_mut().unwrap().push(cloning);
+    let rollout = &mut cluster["status"]["rollout"];
+    rollout["progress"] = json!("cloning shop-5: 40%");
+    rollout["problem"] = json!({ "reason": "QuotaExceeded", "message": "no pods", "since": "2026-01-01T00:00:00Z" });
+    rollout["retainedClaims"] = json!([{ "name": "shop-4", "reason": "has errant transactions" }]);
+    let text = status_text(&with(&cluster), Output::Text).await;
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    for wanted in [
+        "primary shop-1 (10.0.0.1:3306),",
+        "shop-2 Replica Running 8.4.6 - 35% -",
+        "shop-5 - Cloning - 40% - -",
+        "Rollout: 3/3 ready, 3 up to date in progress: cloning shop-5: 40% blocked for 2s by QuotaExceeded: no pods",
+        "Services: shop (writes), shop-replicas (reads)",
+        "shop-4: has errant transactions",
+    ] {
+        assert!(text.contains(wanted), "{wanted}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn instance_that_the_pod_selector_also_selects_is_resolved_by_its_pod() {
+    let mut object = managed();
+    object["spec"]["podSelector"] = json!({ "matchLabels": { "app": "shop" } });
+    object["status"]["instances"] = json!([]);
+    let server = with(&object);
+    for (number, app) in [(2, "shop"), (3, "other")] {
+        let name = format!("shop-{number}");
+        let labels = json!({ "app": app, "mysql.baton.dev/cluster": "shop", "mysql.baton.dev/instance": name });
+        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
+            "metadata": { "name": name, "namespace": "prod", "labels": labels },
+            "status": { "podIP": format!("10.0.0.{number}"), "phase": "Running" } });
+        server.put("pods", &pod);
+    }
+    let object = cluster(object);
+    let pods = session(&server).0.access.pod_names(&object).await;
+    let found = ["shop-2", "shop-3"].map(|name| resolve::server(&object, &pods, name).unwrap());
+    assert_eq!(found, ["10.0.0.2:3306", "10.0.0.3:3306"]);
+}
+
+#[tokio::test]
+async fn doctor_accepts_a_new_cluster_unless_its_creation_is_blocked() {
+    let mut cluster = managed();
+    set(&mut cluster, "Ready", "False", "Creating", "");
+    set(&mut cluster, "FailoverReady", "False", "Creating", "");
+    set(&mut cluster, "UpToDate", "False", "ClaimPending", "no volume");
+    let problem = json!({ "reason": "ClaimPending", "message": "no volume", "since": "2026-01-01T00:00:00Z" });
+    for (problem, expected) in [
+        (Value::Null, "shop: no problems found\n"),
+        (problem, "shop:\n  UpToDate is False (ClaimPending):\n    no volume\n"),
+    ] {
+        cluster["status"]["rollout"]["problem"] = problem;
+        let server = with(&cluster);
+        let (mut session, screen) = session(&server);
+        doctor::run(&mut session, None, Output::Text).await.unwrap();
+        assert_eq!(screen.text(), expected);
+    }
 }

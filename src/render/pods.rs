@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use crate::{
-    api::MysqlFailover,
+    api::{MysqlCluster, MysqlFailover, mysql_cluster::instances::names::LABEL_INSTANCE},
     controllers::cluster::dereference::{Places, servers_of},
     core::model::{policy::Policy, snapshot::Snapshot},
 };
@@ -30,8 +30,7 @@ struct PodName {
 pub(crate) struct PodNames(BTreeMap<String, PodName>);
 
 impl PodNames {
-    /// Builds the map of pod names from the pods that `spec.podSelector` selects. An address that several pods have
-    /// gets no name.
+    /// Builds the map of pod names from a cluster's pods. An address that several pods have gets no name.
     pub(crate) fn from_pods(pods: &[Pod], port: u16) -> Self {
         let mut by_address = BTreeMap::<String, Vec<&Pod>>::new();
         for pod in pods {
@@ -47,14 +46,34 @@ impl PodNames {
     }
 
     /// Builds the map of pod names from the operator's cached state. That state has the labels of pods but not their
-    /// names, so only the pods of a StatefulSet get one.
+    /// names, so only instances and the pods of a StatefulSet get one.
     pub(crate) fn from_cache(policy: &Policy, snapshot: &Snapshot) -> Self {
         let entries = policy.servers.iter().filter(|(_, facts)| facts.pod).filter_map(|(addr, facts)| {
-            let name = facts.labels.get(LABEL_POD_NAME)?.clone();
+            let name = facts.labels.get(LABEL_INSTANCE).or(facts.labels.get(LABEL_POD_NAME))?.clone();
             let uuid = snapshot.last(addr).map(|observation| observation.identity.uuid.clone());
             Some((addr.to_string(), PodName { name, since: None, uuid }))
         });
         Self(entries.collect())
+    }
+
+    /// Adds the instances in the cluster's status, unless their name or address is already known.
+    pub(crate) fn with_instances(mut self, cluster: &MysqlCluster) -> Self {
+        for instance in super::instances::all(cluster) {
+            let known = self.0.values().any(|pod| pod.name == instance.name);
+            if let Some(address) = instance.address.clone().filter(|_| !known) {
+                self.0.entry(address).or_insert_with(|| PodName {
+                    name: instance.name.clone(),
+                    since: None,
+                    uuid: None,
+                });
+            }
+        }
+        self
+    }
+
+    /// Returns the name of the pod with this address.
+    pub(crate) fn name(&self, address: &str) -> Option<&str> {
+        self.0.get(address).map(|pod| pod.name.as_str())
     }
 
     /// Returns the pod names to use in a text that was written at `time`. Only the pods that already had their address

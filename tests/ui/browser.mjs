@@ -1,11 +1,11 @@
 // Tests the web page in Chromium. Arguments: the folder that contains playwright-core, the URL of a server with 12
-// clusters, and the URL of one with 500.
+// clusters, the URL of one with 500, and the URL of one whose clusters have instances.
 // With BATON_SCREENSHOTS=FOLDER the script also saves screenshots for manual inspection.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { createRequire } from "node:module";
 
-const [folder, few, many] = process.argv.slice(2);
+const [folder, few, many, managed] = process.argv.slice(2);
 const { chromium } = createRequire(`${folder}/`)("playwright-core");
 const pictures = process.env.BATON_SCREENSHOTS;
 const executablePath = execSync("command -v chromium", { encoding: "utf8" }).trim();
@@ -152,6 +152,35 @@ const tests = {
     await page.getByRole("heading", { name: "✓ Done" }).waitFor();
     await page.getByRole("button", { name: "Close" }).click();
     await page.getByRole("button", { name: "Resume…" }).waitFor();
+  },
+
+  "the lag plot keeps its samples when the picture is updated": async () => {
+    const cluster = `${managed}/web/clusters/prod/crm`;
+    const page = await open(cluster);
+    const plot = '.plot[data-name="crm-db-4:3306"] path';
+    const segments = () => page.evaluate((plot) => document.querySelector(plot).getAttribute("d").split("L").length, plot);
+    await page.waitForFunction((plot) => document.querySelector(plot).getAttribute("d")?.split("L").length > 3, plot);
+    const before = await segments();
+    const body = JSON.stringify({ act: "move", server: "crm-db-4:3306", source: "crm-db-2:3306" });
+    await fetch(`${cluster}/do`, { method: "POST", headers: { "content-type": "application/json", "x-baton": "page" }, body });
+    await page.locator('.plot[data-name="crm-db-4:3306"]:not([data-lag="42"])').waitFor();
+    assert((await segments()) >= before);
+  },
+
+  "text stays inside the boxes of the picture, and the picture inside the page": async () => {
+    const inside = async (page) => {
+      const outside = await page.locator(".node text").evaluateAll((texts) => {
+        const right = (element) => element.getBoundingClientRect().right;
+        return texts.filter((text) => right(text) > right(text.parentNode.querySelector(".box"))).map((text) => text.textContent);
+      });
+      assert.deepEqual(outside, []);
+    };
+    const phone = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
+    for (const name of ["orders", "fresh", "large-cluster-with-a-long-name"]) {
+      for (const [how, options] of Object.entries({ light: {}, phone })) {
+        await picture(`${name}-${how}`, `${managed}/web/clusters/prod/${name}`, options, inside);
+      }
+    }
   },
 
   "500 clusters fit on one page": async () => {

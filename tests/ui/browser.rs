@@ -6,7 +6,7 @@ use baton::http::access::Method;
 use tokio::{process::Command, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::{served, world::World};
+use crate::{instances::extended, served, world::World};
 
 /// Serves the pages without authentication and returns the base URL.
 async fn serve(world: Arc<World>, address: &str) -> String {
@@ -20,8 +20,9 @@ async fn pages_work_in_a_real_browser() {
     assert!(fetched.status.success(), "dev/browser/fetch.sh failed to provide a browser");
     let folder = String::from_utf8(fetched.stdout).unwrap();
     let (few, many) = (serve(World::of(12), "127.0.0.1:0").await, serve(World::of(500), "127.0.0.1:0").await);
+    let managed = serve(extended(World::of(5)), "127.0.0.1:0").await;
     let mut script = Command::new("node");
-    script.arg(root.join("tests/ui/browser.mjs")).args([folder.trim(), &few, &many]).kill_on_drop(true);
+    script.arg(root.join("tests/ui/browser.mjs")).args([folder.trim(), &few, &many, &managed]).kill_on_drop(true);
     let ended = timeout(Duration::from_secs(900), script.output())
         .await
         .expect("browser.mjs must finish within 15 min")
@@ -34,7 +35,8 @@ async fn pages_work_in_a_real_browser() {
 #[tokio::test]
 #[ignore = "serves fake clusters for manual inspection until it is stopped"]
 async fn serve_made_up_clusters() {
-    let (few, many) = (serve(World::of(12), "127.0.0.1:3000").await, serve(World::of(500), "127.0.0.1:3001").await);
+    let (few, many) =
+        (serve(extended(World::of(12)), "127.0.0.1:3000").await, serve(World::of(500), "127.0.0.1:3001").await);
     println!("a cluster in each state: {few}, and 500 clusters: {many}");
     std::future::pending().await
 }

@@ -8,6 +8,7 @@ mod api;
 mod audit;
 mod browser;
 mod hostile;
+mod instances;
 mod links;
 mod operations;
 #[path = "../../crates/baton-engine/tests/simulation/random.rs"]

@@ -1,12 +1,16 @@
 //! Subcommands and arguments of `kubectl baton`.
 
+mod instances;
 mod operator;
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::operator::Simulate;
-use self::operator::{Logs, Report, Topology};
+use self::{
+    instances::{Restart, Rollout, Sql},
+    operator::{Logs, Report, Topology},
+};
 use crate::{
     api::common::Duration,
     plugin::{Output, Wait, ack, failover, maintenance, pause, status, switchover},
@@ -14,7 +18,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// List the clusters of a namespace, or show one cluster's conditions, servers and problems.
+    /// List the clusters of a namespace, or show one cluster's conditions, servers, instances and problems.
     Status(Status),
     /// Show the replication tree, with each server's current lag and its missing and errant transactions.
     Topology(Topology),
@@ -40,6 +44,17 @@ pub(super) enum Command {
     Switchover(Switchover),
     /// Force a failover from an unhealthy primary. For a healthy primary, use switchover.
     Failover(Failover),
+    /// Open a mysql session on the primary, or on another server that Baton runs. Requires kubectl.
+    Sql(Sql),
+    /// Print the progress of creating, scaling or updating the instances, until they match the spec.
+    Rollout(Rollout),
+    /// Restart the instances one at a time, with one switchover, and print the progress.
+    Restart(Restart),
+    /// Request new passwords for the accounts that Baton generated.
+    RotatePasswords {
+        /// Name of the MysqlCluster.
+        cluster: String,
+    },
     /// Suspend all automatic actions for a cluster, including failover.
     Pause(Pause),
     /// Resume automatic actions for a paused cluster.

@@ -5,10 +5,11 @@ use askama::Template;
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, PageData, Part, audit,
+    Cluster, Page, PageData, Part, audit, instances,
     operations::{Offer, offers},
     state::{Level, State, running_recovery},
     text::{self, Numbers, to_html},
+    topology,
 };
 use crate::{
     api::{
@@ -19,6 +20,7 @@ use crate::{
     render::{
         cluster::{self, Restriction, Verdict},
         history::{self, Entry},
+        instances::inactive,
         pods::PodNames,
         record, times, tree,
     },
@@ -37,6 +39,8 @@ struct Head<'a> {
     recovery: Option<&'a str>,
     status: &'a MysqlClusterStatus,
     paused: bool,
+    /// Whether the cluster is neither being created nor stopped.
+    active: bool,
     pods: &'a PodNames,
 }
 
@@ -154,6 +158,7 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
     let state = State::of(found);
     let title = format!("{} {}", state.level.mark(), found.key.name);
     let recovery = running_recovery(found).and_then(|record| record.metadata.name.as_deref());
+    let active = inactive(&found.object).is_none();
     let head = Head {
         cluster: found,
         since: text::ago(state.since, now),
@@ -161,6 +166,7 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
         recovery,
         status,
         paused: found.object.spec.paused,
+        active,
         pods,
     };
     let entries = entries(found, data);
@@ -169,9 +175,11 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
     let past = HistoryTable { entries, now, all: None, older };
     let parts = vec![
         Part::new("head", &head),
-        Part::new("wrong", &problem_section(status, pods, now)),
-        Part::new("failover", &failover(found, pods, now)),
-        Part::new("servers", &servers(found, status, pods)),
+        if active { Part::new("wrong", &problem_section(status, pods, now)) } else { Part::hidden("wrong") },
+        topology::part(found, status, pods),
+        instances::part(&found.object, now),
+        if active { Part::new("failover", &failover(found, pods, now)) } else { Part::hidden("failover") },
+        if active { Part::new("servers", &servers(found, status, pods)) } else { Part::hidden("servers") },
         Part::new("past", &past),
         audit::changes(found),
         Part::new("conditions", &conditions(status, pods, now)),

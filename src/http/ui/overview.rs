@@ -8,7 +8,10 @@ use super::{
     state::{Level, State},
     text,
 };
-use crate::{engine::cluster_state::ClusterState, render::cluster::condition};
+use crate::{
+    engine::cluster_state::ClusterState,
+    render::{cluster::condition, instances},
+};
 
 #[derive(Template)]
 #[template(path = "summary.html")]
@@ -27,6 +30,8 @@ struct Row<'a> {
     cluster: &'a Cluster,
     state: State,
     since: String,
+    /// Current step of the rollout, if any.
+    progress: Option<&'a str>,
     primary: String,
     answering: &'a str,
     lag: String,
@@ -42,8 +47,7 @@ pub(super) fn page(data: &PageData, query: &str) -> Page {
     let found = data.clusters.iter().filter_map(|cluster| Some((State::of(cluster), cluster, find(cluster, &query)?)));
     let mut found: Vec<_> = found.collect();
     found.sort_by(|(one, a, _), (other, b, _)| one.level.cmp(&other.level).then_with(|| a.key.cmp(&b.key)));
-    let levels =
-        [Level::Critical, Level::Major, Level::Warning, Level::Unknown, Level::Disabled, Level::Healthy].into_iter();
+    let levels = Level::ALL.into_iter();
     let count = |level| found.iter().filter(|(state, ..)| state.level == level).count();
     let counts: Vec<_> = levels.map(|level| (level, count(level))).filter(|(_, count)| *count > 0).collect();
     let unhealthy: usize = counts.iter().filter(|(level, _)| *level < Level::Unknown).map(|(_, count)| count).sum();
@@ -74,7 +78,8 @@ fn find(cluster: &Cluster, query: &str) -> Option<Vec<String>> {
 
 fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> Part {
     let status = cluster.object.status.as_ref();
-    let ready = condition(&cluster.object, "FailoverReady").map(|ready| match ready.status.as_str() {
+    let ready = condition(&cluster.object, "FailoverReady").filter(|_| instances::inactive(&cluster.object).is_none());
+    let ready = ready.map(|ready| match ready.status.as_str() {
         "True" => "yes".to_owned(),
         "False" => format!("no: {}", ready.reason),
         _ => format!("unknown: {}", ready.reason),
@@ -85,6 +90,7 @@ fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> P
         cluster,
         since: text::ago(state.since, now),
         state,
+        progress: instances::rollout(&cluster.object).and_then(|rollout| rollout.progress.as_deref()),
         primary: cluster.pod_names().label(status.and_then(|status| status.primary.as_deref()).unwrap_or_default()),
         answering: status.and_then(|status| status.answering.as_deref()).unwrap_or_default(),
         lag: cluster

@@ -11,6 +11,7 @@ use crate::{
     },
     render::{
         cluster::{condition, triggers_failover, verdict, worst},
+        instances,
         pods::PodNames,
         record,
     },
@@ -27,6 +28,10 @@ pub(super) enum Level {
     Warning,
     /// The state is unknown, for example because no operator is probing the cluster.
     Unknown,
+    /// Baton is creating the servers.
+    Creating,
+    /// The user has stopped the servers.
+    Stopped,
     /// The cluster is healthy, but the user has disabled automatic failover.
     Disabled,
     /// The cluster is healthy.
@@ -34,9 +39,23 @@ pub(super) enum Level {
 }
 
 impl Level {
+    /// All levels, most urgent first.
+    pub(super) const ALL: [Self; 8] = [
+        Self::Critical,
+        Self::Major,
+        Self::Warning,
+        Self::Unknown,
+        Self::Creating,
+        Self::Stopped,
+        Self::Disabled,
+        Self::Healthy,
+    ];
+
     /// Returns the level's label.
     pub(super) fn label(self) -> &'static str {
         match self {
+            Self::Creating => "creating",
+            Self::Stopped => "stopped",
             Self::Disabled => "failover off",
             Self::Healthy => "healthy",
             _ => self.class(),
@@ -50,7 +69,8 @@ impl Level {
             Self::Major => "major",
             Self::Warning => "warning",
             Self::Unknown => "unknown",
-            Self::Disabled => "held",
+            Self::Creating => "busy",
+            Self::Stopped | Self::Disabled => "held",
             Self::Healthy => "well",
         }
     }
@@ -62,6 +82,8 @@ impl Level {
             Self::Major => "\u{25b2}",
             Self::Warning => "!",
             Self::Unknown => "?",
+            Self::Creating => "+",
+            Self::Stopped => "\u{25a0}",
             Self::Disabled => "\u{2016}",
             Self::Healthy => "\u{2713}",
         }
@@ -95,6 +117,25 @@ pub(super) fn running_recovery(cluster: &Cluster) -> Option<&MysqlFailover> {
 
 impl State {
     pub(super) fn of(cluster: &Cluster) -> Self {
+        let inactive = instances::inactive(&cluster.object).map(|ready| Self {
+            level: if ready.reason == "Stopped" { Level::Stopped } else { Level::Creating },
+            what: String::new(),
+            since: None,
+            detail: ready.message.clone(),
+        });
+        let state = inactive.unwrap_or_else(|| Self::of_servers(cluster));
+        match instances::rollout(&cluster.object).and_then(|rollout| rollout.problem.as_ref()) {
+            Some(problem) if state.level > Level::Warning => Self {
+                level: if state.level == Level::Creating { Level::Major } else { Level::Warning },
+                what: problem.reason.clone(),
+                since: Some(problem.since.0),
+                detail: problem.message.clone(),
+            },
+            _ => state,
+        }
+    }
+
+    fn of_servers(cluster: &Cluster) -> Self {
         let unprobed = || Self {
             level: Level::Unknown,
             what: "no status yet".to_owned(),

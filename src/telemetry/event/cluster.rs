@@ -3,7 +3,7 @@
 use crate::{
     core::{diagnose::analysis::Code, model::id::ClusterKey, report::status::ClusterView},
     telemetry::{
-        event::{Event, EventType, KubernetesEvent},
+        event::{Event, EventType, KubernetesEvent, instances::is_inactive},
         metrics::Metrics,
     },
 };
@@ -25,7 +25,7 @@ impl Event for ClusterAccepted<'_> {
     }
 }
 
-/// A `MysqlCluster` cannot be managed in its current form.
+/// A `MysqlCluster` cannot be managed in its current form. The reasons `Creating` and `Stopped` are not errors.
 #[derive(Debug, Clone, Copy)]
 pub struct InvalidCluster<'a> {
     /// Affected cluster.
@@ -39,12 +39,20 @@ pub struct InvalidCluster<'a> {
 impl Event for InvalidCluster<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, reason, message } = self;
+        if is_inactive(reason) {
+            // The last values of a stopped engine would fire alerts.
+            metrics.forget(cluster);
+            metrics.condition(cluster, "Stalled", Some(false));
+            tracing::info!(%cluster, reason, detail = message, "the cluster has no servers to monitor");
+            return;
+        }
         metrics.condition(cluster, "Stalled", Some(true));
         tracing::warn!(%cluster, reason, detail = message, "failed to apply the MysqlCluster spec");
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
-        vec![KubernetesEvent::new(EventType::Warning, self.reason, "Validate", self.message)]
+        let type_ = if is_inactive(self.reason) { EventType::Normal } else { EventType::Warning };
+        vec![KubernetesEvent::new(type_, self.reason, "Validate", self.message)]
     }
 }
 
@@ -191,6 +199,21 @@ mod tests {
         }
         ClusterRemoved { cluster: &cluster }.emit(&metrics);
         assert!(!metrics.text().unwrap().contains("prod/shop"));
+    }
+
+    #[test]
+    fn cluster_that_is_being_created_or_stopped_has_no_series_that_alerts() {
+        let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
+        for reason in ["Creating", "Stopped"] {
+            let metrics = Metrics::new("1").unwrap();
+            metrics.condition(&cluster, "Ready", Some(false));
+            let event = InvalidCluster { cluster: &cluster, reason, message: "" };
+            event.emit(&metrics);
+            let text = metrics.text().unwrap();
+            let series: Vec<_> = text.lines().filter(|line| line.contains("prod/shop")).collect();
+            assert_eq!(series, [r#"baton_cluster_condition{cluster="prod/shop",type="Stalled"} 0"#]);
+            assert_eq!(event.kubernetes()[0].type_, EventType::Normal);
+        }
     }
 
     #[test]

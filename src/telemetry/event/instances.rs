@@ -10,6 +10,12 @@ use crate::{
     },
 };
 
+/// Checks whether `reason` says that a cluster with only instances is being created or is stopped. Such a cluster has no
+/// engine and is not `Ready`, but nothing is wrong with it.
+pub(super) fn is_inactive(reason: &str) -> bool {
+    matches!(reason, "Creating" | "Stopped")
+}
+
 /// The instance controller observed the instances of a cluster. Emitting this event sets gauges and logs nothing.
 #[derive(Debug, Clone, Copy)]
 pub struct InstancesObserved<'a> {

@@ -184,6 +184,56 @@ pub const CLUSTERS: &[Alert] = &[
         about: "A failover, switchover or other recovery succeeded in the last hour.",
         advice: "Review the MysqlFailover record and acknowledge it, so that its cooldown does not block a failover.",
     },
+    Alert {
+        name: "BatonRolloutBlocked",
+        severity: Severity::Major,
+        hold: "10m",
+        expr: "max by (cluster) (baton_instances_problem) > 0",
+        about: "Baton cannot create or update the instances as the spec asks.",
+        advice: "Read the UpToDate condition, which names the cause.",
+    },
+    Alert {
+        name: "BatonTooFewInstances",
+        severity: Severity::Major,
+        hold: "15m",
+        expr: concat!(
+            r#"max by (cluster) (baton_instances{state="ready"}) "#,
+            r#"< max by (cluster) (baton_instances{state="desired"}) "#,
+            // A cluster that is being created has no `Ready` series.
+            r#"and on (cluster) baton_cluster_condition{type="Ready"} "#,
+            "unless on (cluster) baton_instances_stopped == 1 ",
+            "unless on (cluster) changes(baton_instance_clone_progress_percent[15m]) > 0"
+        ),
+        about: "Fewer instances work than spec.instances.count asks for.",
+        advice: "Find the instance that does not work, and read its problem and its log.",
+    },
+    Alert {
+        name: "BatonVolumeNearlyFull",
+        severity: Severity::Major,
+        hold: "5m",
+        expr: "max by (cluster, name) (baton_instance_volume_used_bytes / baton_instance_volume_size_bytes) > 0.85",
+        about: "The volume of an instance is more than 85% full. MySQL stops committing when it is full.",
+        advice: "Raise spec.instances.storage.size, or storage.growTo if it is set.",
+    },
+    Alert {
+        name: "BatonRetainedClaims",
+        severity: Severity::Major,
+        hold: "30m",
+        expr: "max by (cluster) (baton_instances_retained_claims) > 0",
+        about: "Baton kept the volume of a removed instance, because it may hold data that exists nowhere else.",
+        advice: "Save the data that you need, then delete the PersistentVolumeClaim.",
+    },
+    Alert {
+        name: "BatonCertificateExpiring",
+        severity: Severity::Major,
+        hold: "1h",
+        expr: concat!(
+            "max by (cluster) (baton_instances_certificate_expiry_timestamp_seconds) - time() < 7 * 86400 ",
+            "unless on (cluster) baton_instances_stopped == 1"
+        ),
+        about: "The certificate of the instances expires in less than 7 days.",
+        advice: "Renew the Secret in spec.instances.certificateSecretName, or read the UpToDate condition.",
+    },
 ];
 
 /// Prometheus rule file.

@@ -196,5 +196,67 @@ pub(super) fn one() -> Vec<Panel> {
         ),
     ];
     panels.extend(outcomes(of));
+    panels.extend(instances(of));
     panels
+}
+
+/// Returns the panels for the servers that Baton runs. They are empty for a cluster without `spec.instances`.
+fn instances(of: &str) -> Vec<Panel> {
+    let number = |title, description, kind, query: String| Panel {
+        title,
+        description,
+        kind,
+        size: (8, 4),
+        queries: vec![(query, "")],
+    };
+    let lines = |title, description, unit, queries| Panel {
+        title,
+        description,
+        kind: Kind::Lines(unit),
+        size: (12, 8),
+        queries,
+    };
+    let used = format!("max by (name) (baton_instance_volume_used_bytes{of} / baton_instance_volume_size_bytes{of})");
+    vec![
+        number(
+            "Instances stopped",
+            "1 if spec.instances.stopped is true.",
+            Kind::Number,
+            format!("max(baton_instances_stopped{of})"),
+        ),
+        number(
+            "Retained claims",
+            "PersistentVolumeClaims of removed instances that wait for inspection.",
+            Kind::ProblemCount,
+            format!("max(baton_instances_retained_claims{of})"),
+        ),
+        number(
+            "Certificate days left",
+            "Days until the certificate of the instances expires.",
+            Kind::Number,
+            format!("floor((max(baton_instances_certificate_expiry_timestamp_seconds{of}) - time()) / 86400)"),
+        ),
+        lines(
+            "Instances",
+            "Number of desired, ready and updated instances.",
+            "short",
+            vec![(format!("max by (state) (baton_instances{of})"), "{{state}}")],
+        ),
+        lines(
+            "Rollout",
+            "Actions on instances, and problems that block the rollout, by reason.",
+            "short",
+            vec![
+                (format!("sum by (reason) (increase(baton_instance_steps_total{of}[$__rate_interval]))"), "{{reason}}"),
+                (format!("max by (reason) (baton_instances_problem{of})"), "blocked: {{reason}}"),
+            ],
+        ),
+        lines("Volume use", "Used part of each instance's volume.", "percentunit", vec![(used, "{{name}}")]),
+        lines(
+            "Clone progress",
+            "Copied part of the data, for each instance that is cloning.",
+            "percent",
+            vec![(format!("max by (name) (baton_instance_clone_progress_percent{of})"), "{{name}}")],
+        ),
+    ]
 }

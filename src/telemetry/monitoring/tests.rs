@@ -15,7 +15,13 @@ use crate::{
             observation::FailureKind,
         },
     },
-    telemetry::metrics::{Metrics, WriteOutcome},
+    telemetry::{
+        event::{
+            Event,
+            instances::{InstanceSample, InstanceStep, InstancesObserved},
+        },
+        metrics::{Metrics, WriteOutcome},
+    },
 };
 
 /// Returns every exported metric with its label names.
@@ -34,6 +40,20 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     metrics.leading(true);
     metrics.lease_renewal(WriteOutcome::Applied, 3, 4);
     metrics.api_write("MysqlCluster", WriteOutcome::Applied, 3);
+    let sample = InstanceSample { name: "shop-1".to_owned(), volume: Some(<_>::default()), clone_percent: Some(5) };
+    let observed = InstancesObserved {
+        cluster: &cluster,
+        desired: 3,
+        ready: 2,
+        updated: 1,
+        stopped: false,
+        problem: Some("CloneFailed"),
+        retained_claims: 0,
+        certificate_expiry_s: Some(9),
+        instances: &[sample],
+    };
+    observed.emit(&metrics);
+    InstanceStep { cluster: &cluster, instance: "shop-1", reason: "Cloning", note: "" }.emit(&metrics);
     let (sample, label) = (Regex::new(r"^(\w+)(?:\{(.*)\})? ").unwrap(), Regex::new(r#"(\w+)=""#).unwrap());
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for line in metrics.text().unwrap().lines().filter(|line| !line.starts_with('#')) {

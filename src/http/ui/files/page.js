@@ -124,9 +124,12 @@ function replaceParts() {
     if (!old || old.isEqualNode(part)) continue;
     const focused = old.contains(document.activeElement) ? document.activeElement?.id : "";
     const open = [...old.querySelectorAll("details[open]")].map((details) => details.id);
+    const scrolled = old.querySelector(".picture")?.scrollLeft;
     old.replaceWith(part);
+    if (scrolled) part.querySelector(".picture")?.scrollTo(scrolled, 0);
+    if (part.id === "topology") drawPlots();
     for (const id of open) document.getElementById(id)?.setAttribute("open", "");
-    if (focused) document.getElementById(focused)?.focus();
+    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
   }
 }
 
@@ -174,6 +177,50 @@ document.addEventListener("selectionchange", () => {
 
 document.addEventListener("visibilitychange", follow);
 follow();
+
+// --- Lag plots ---
+
+/** Number of samples in a plot, at one per second. */
+const SAMPLES_MAX = 300;
+/** Number of samples that fill the width of a new plot. It is compressed as more arrive. */
+const SAMPLES_MIN = 30;
+/** Lowest top of a plot's scale in seconds, so that a lag of one second looks small. */
+const SCALE_MIN_S = 10;
+/** @type {Map<string | undefined, number[]>} Lag in seconds by server name, oldest first. NaN means unknown. */
+let lags = new Map();
+
+const plots = () => [.../** @type {NodeListOf<SVGElement>} */ (document.querySelectorAll("g.plot"))];
+
+/** Records the lag that each server shows now, and forgets the servers that are gone. */
+function sampleLag() {
+  const current = live.className === "on" && !document.hidden;
+  const sampled = new Map();
+  for (const { dataset } of plots()) {
+    const samples = [...(lags.get(dataset.name) ?? []), current ? Number(dataset.lag) : Number.NaN];
+    sampled.set(dataset.name, samples.slice(-SAMPLES_MAX));
+  }
+  lags = sampled;
+  drawPlots();
+}
+
+/** Draws each plot into its 64 by 16 box, with the newest sample on the right and gaps where the lag is unknown. */
+function drawPlots() {
+  for (const plot of plots()) {
+    const samples = lags.get(plot.dataset.name) ?? [];
+    const top = Math.max(SCALE_MIN_S, ...samples.filter(Number.isFinite));
+    const step = 60 / Math.max(SAMPLES_MIN, samples.length - 1);
+    const points = samples.map((lag, index) => {
+      if (Number.isNaN(lag)) return "";
+      const point = `${(62 - (samples.length - 1 - index) * step).toFixed(1)} ${(14 - (12 * lag) / top).toFixed(1)}`;
+      return Number.isFinite(samples[index - 1]) ? `L${point}` : `M${point}h0`;
+    });
+    plot.querySelector("path")?.setAttribute("d", points.join(""));
+  }
+}
+
+// A hidden page receives no updates, and its timers are slowed down, so its samples would distort the time axis.
+document.addEventListener("visibilitychange", () => lags.clear());
+setInterval(sampleLag, 1000);
 
 // --- Search ---
 

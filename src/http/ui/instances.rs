@@ -1,0 +1,46 @@
+//! The part of a cluster's page about the servers that Baton runs: the rollout, the instances and retained claims.
+
+use askama::Template;
+use jiff::Timestamp;
+
+use super::{
+    Part,
+    text::{self, to_html},
+};
+use crate::{
+    api::{
+        MysqlCluster,
+        mysql_cluster::instances::status::{InstanceStatus, ProblemStatus, RolloutStatus},
+    },
+    render::instances,
+};
+
+/// ID of the part.
+const ID: &str = "instances";
+
+#[derive(Template)]
+#[template(path = "instances.html")]
+struct Instances<'a> {
+    rollout: &'a RolloutStatus,
+    counts: String,
+    services: String,
+    instances: &'a [InstanceStatus],
+    now: Timestamp,
+}
+
+impl Instances<'_> {
+    fn state(&self, instance: &InstanceStatus) -> String {
+        instances::state(instance)
+    }
+
+    /// Describes a problem and its duration, as HTML.
+    fn problem(&self, problem: &ProblemStatus) -> String {
+        to_html(&format!("{} for {}: {}", problem.reason, text::ago(Some(problem.since.0), self.now), problem.message))
+    }
+}
+
+pub(super) fn part(cluster: &MysqlCluster, now: Timestamp) -> Part {
+    let Some(rollout) = instances::rollout(cluster) else { return Part::hidden(ID) };
+    let (counts, services) = (instances::counts(rollout), instances::services(cluster));
+    Part::new(ID, &Instances { rollout, counts, services, instances: instances::all(cluster), now })
+}

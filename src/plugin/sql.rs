@@ -1,0 +1,137 @@
+//! `kubectl baton sql`: opens a `mysql` session in the pod of an instance, through `kubectl exec`.
+
+use std::{ffi::OsString, process::Command};
+
+use kube::ResourceExt;
+
+use super::{Access, PluginError, Target, resolve};
+use crate::{
+    api::{
+        MysqlCluster,
+        mysql_cluster::instances::{
+            names::{CLIENT_OPTIONS, CONTAINER},
+            status::{InstanceStatus, Membership},
+        },
+    },
+    render::{command, instances},
+};
+
+/// The instance to connect to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Server {
+    /// The primary.
+    Primary,
+    /// Any working replica.
+    Replica,
+    /// The instance with this name.
+    Instance(String),
+}
+
+/// Arguments of `sql`.
+#[derive(Debug, Clone)]
+pub(crate) struct SqlArgs {
+    /// Name of the `MysqlCluster`.
+    pub cluster: String,
+    /// Instance to connect to.
+    pub server: Server,
+    /// Whether standard input is a terminal.
+    pub terminal: bool,
+    /// Arguments for the `mysql` client.
+    pub mysql: Vec<OsString>,
+}
+
+/// Builds the `kubectl exec` command that runs the `mysql` client.
+pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) -> Result<Command, PluginError> {
+    let cluster: MysqlCluster = access.get(&args.cluster).await?;
+    let pod = &choose(&cluster, &args.server)?.name;
+    let mut kubectl = Command::new("kubectl");
+    if let Some(path) = &target.kubeconfig {
+        kubectl.arg("--kubeconfig").arg(path);
+    }
+    if let Some(context) = &target.context {
+        kubectl.args(["--context", context]);
+    }
+    kubectl.args(["--namespace", &access.namespace, "exec", "-i"]).args(args.terminal.then_some("-t"));
+    // The prefix keeps kubectl from reading a name from the status as a flag.
+    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
+    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).args(&args.mysql);
+    Ok(kubectl)
+}
+
+fn choose<'a>(cluster: &'a MysqlCluster, server: &Server) -> Result<&'a InstanceStatus, PluginError> {
+    let (name, all) = (cluster.name_any(), instances::all(cluster));
+    resolve::running_instances(cluster)?;
+    let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref());
+    let is_primary = |one: &InstanceStatus| primary.is_some() && one.address.as_deref() == primary;
+    let serves = |one: &InstanceStatus| {
+        one.role.is_some() && one.membership == Membership::Member && one.state == "Running" && one.problem.is_none()
+    };
+    let found = all.iter().find(|one| match server {
+        Server::Primary => is_primary(one),
+        Server::Replica => !is_primary(one) && serves(one),
+        Server::Instance(wanted) => one.name == *wanted,
+    });
+    let status = command(&cluster.namespace().unwrap_or_default(), &format!("status {name}"));
+    found.ok_or_else(|| {
+        PluginError::Usage(match (server, primary) {
+            (Server::Primary, Some(primary)) => format!(
+                "the primary of {name}, {primary}, is not an instance that Baton runs; connect to it with your own \
+                 client, or use --replica or --instance"
+            ),
+            (Server::Primary, None) => format!("{name} has no primary; check {status}, or use --instance"),
+            (Server::Replica, _) => format!("no instance of {name} is a working replica; check {status}"),
+            (Server::Instance(wanted), _) => format!("{wanted} is not an instance of {name}; {status} lists them"),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::plugin::tests::{healthy, managed, session, with};
+
+    async fn line(cluster: &Value, target: &Target, server: Server, terminal: bool) -> String {
+        let api = with(cluster);
+        let args = SqlArgs { cluster: "shop".to_owned(), server, terminal, mysql: vec!["-e".into(), "DO 1".into()] };
+        match kubectl(&session(&api).0.access, target, &args).await {
+            Ok(command) => command.get_args().map(|arg| arg.to_str().unwrap()).collect::<Vec<_>>().join("|"),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[tokio::test]
+    async fn client_runs_on_the_primary_with_the_connection_flags() {
+        let target = Target { kubeconfig: Some("/k".into()), context: Some("east".to_owned()), namespace: None };
+        assert_eq!(
+            line(&managed(), &target, Server::Primary, true).await,
+            "--kubeconfig|/k|--context|east|--namespace|prod|exec|-i|-t|pod/shop-1|-c|mysql|--|mysql|\
+             --defaults-file=/run/baton/client.cnf|-e|DO 1"
+        );
+    }
+
+    #[tokio::test]
+    async fn server_is_chosen_or_the_error_names_the_cause() {
+        let changed = |pointer: &str, value: Value| {
+            let mut cluster = managed();
+            *cluster.pointer_mut(pointer).unwrap() = value;
+            cluster
+        };
+        let named = |name: &str| Server::Instance(name.to_owned());
+        for (cluster, server, expected) in [
+            (managed(), Server::Replica, "|-i|pod/shop-2|"),
+            (managed(), named("shop-3"), "|-i|pod/shop-3|"),
+            (changed("/status/instances/1/membership", json!("Leaving")), Server::Replica, "|pod/shop-3|"),
+            (managed(), named("shop-9"), "shop-9 is not an instance of shop"),
+            (changed("/status/primary", json!("db-1:3306")), Server::Primary, "db-1:3306, is not an instance"),
+            (changed("/status/primary", Value::Null), Server::Primary, "shop has no primary"),
+            (changed("/status/instances", json!([])), Server::Replica, "no instance of shop is a working replica"),
+            (changed("/spec/instances/stopped", json!(true)), Server::Primary, "shop is stopped"),
+            (healthy(), Server::Primary, "shop has no spec.instances"),
+        ] {
+            let line = line(&cluster, &Target::default(), server, false).await;
+            assert!(line.contains(expected), "{expected}: {line}");
+        }
+    }
+}
