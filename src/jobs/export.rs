@@ -115,14 +115,19 @@ pub struct Manifest {
 /// # Errors
 /// [`ExportJobError`].
 pub async fn save(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
+    save_from(order, &order.server).await
+}
+
+/// Like [`save`], but connects to `source`, which is another address of the server that the manifest names.
+pub(crate) async fn save_from(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if order.name.is_empty() || order.name.starts_with('.') || !order.name.chars().all(plain) {
         return Err(ExportJobError::Name(order.name.clone()));
     }
-    timeout(order.deadline, export_and_upload(order)).await.map_err(|_| ExportJobError::Late(order.deadline))?
+    timeout(order.deadline, export_and_upload(order, source)).await.map_err(|_| ExportJobError::Late(order.deadline))?
 }
 
-async fn export_and_upload(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
+async fn export_and_upload(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     let store = order.bucket.as_ref().map(s3::Bucket::open).transpose()?;
     if let Some(store) = &store
         && let Some(done) = store.existing(order).await?
@@ -131,7 +136,7 @@ async fn export_and_upload(order: &ExportRequest) -> Result<Manifest, ExportJobE
     }
     let manifest = match existing(order) {
         Some(done) => done,
-        None => write(order).await?,
+        None => write(order, source).await?,
     };
     if let Some(store) = &store {
         store.put(order, &manifest).await?;
@@ -167,7 +172,7 @@ impl ExportRequest {
     }
 }
 
-async fn write(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
+async fn write(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     let (path, partial) = paths(order, "binlog");
     let file = File::create(&partial).map_err(at(&partial))?;
     let mut out = BufWriter::new(file);
@@ -183,7 +188,7 @@ async fn write(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
         heartbeat_ms: 1000,
         connect_ms: 10_000,
     };
-    let exported = binlog::export(&order.server, &options, &order.extra, |bytes| out.write_all(bytes)).await;
+    let exported = binlog::export(source, &options, &order.extra, |bytes| out.write_all(bytes)).await;
     let exported = exported.map_err(|error| match error {
         ExportError::Session(error) => ExportJobError::Server(order.server.clone(), error),
         error => ExportJobError::Export(error),

@@ -1,0 +1,192 @@
+//! `baton instance`: the commands that run in the pods of the servers that Baton creates.
+
+use std::{
+    fs,
+    future::Future,
+    io,
+    net::{IpAddr, Ipv6Addr, SocketAddr},
+    path::PathBuf,
+    process::ExitCode,
+};
+
+use clap::{Args, Subcommand};
+
+use super::fail;
+use crate::{
+    core::instances::{
+        protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
+        settings::Config,
+    },
+    jobs::instance::{self, Image, Settings},
+    telemetry::logging::{self, Format, Level},
+};
+
+/// Maximum size of a termination message in Kubernetes, in bytes.
+const RESULT_MAX: usize = 4096;
+/// Maximum number of threads for file operations, which pile up while a volume hangs.
+const BLOCKING_THREADS: usize = 16;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Instance {
+    /// Copy this program, and the libraries that it needs, into a directory that the MySQL container mounts.
+    Install {
+        /// Target directory.
+        dir: PathBuf,
+    },
+    /// Run the instance manager, which creates the data directory and supervises mysqld.
+    Run(Box<Run>),
+    /// Check that the image has a supported mysqld that accepts the options. The exit code is 0 for either result.
+    Check(Check),
+}
+
+/// The flags that `run` and `check` share.
+#[derive(Debug, Args)]
+struct Common {
+    /// MySQL options, as a JSON object of strings.
+    #[arg(long, env = "BATON_MYSQL_CONFIG", default_value = "{}", value_parser = parse_config, hide_env_values = true)]
+    mysql_config: Config,
+    /// Path of mysqld. Default: search PATH, /usr/sbin and /usr/local/mysql/bin.
+    #[arg(long, env = "BATON_MYSQLD")]
+    mysqld: Option<PathBuf>,
+    /// Directory for the socket and the option files. It must survive a restart of the container.
+    #[arg(long, env = "BATON_RUN_DIR", default_value = "/run/baton")]
+    run_dir: PathBuf,
+    /// Directory for the temporary files of mysqld.
+    #[arg(long, env = "BATON_TMP_DIR", default_value = "/tmp")]
+    tmp_dir: PathBuf,
+}
+
+/// Arguments of `baton instance run`.
+#[derive(Debug, Args)]
+pub(super) struct Run {
+    #[command(flatten)]
+    common: Common,
+    /// Value of server_id, which must be unique in the cluster.
+    #[arg(long, env = "BATON_SERVER_ID", value_parser = clap::value_parser!(u32).range(1..))]
+    server_id: u32,
+    /// MySQL port.
+    #[arg(long, env = "BATON_MYSQL_PORT", default_value_t = 3306, value_parser = clap::value_parser!(u16).range(1..))]
+    mysql_port: u16,
+    /// IP address of the pod, for report_host and admin_address.
+    #[arg(long, env = "POD_IP")]
+    pod_ip: IpAddr,
+    /// Mount point of the persistent volume. The data directory is data/ in it.
+    #[arg(long, env = "BATON_VOLUME", default_value = "/var/lib/mysql")]
+    volume: PathBuf,
+    /// Directory with tls.crt, tls.key and ca.crt for mysqld.
+    #[arg(long, env = "BATON_SERVER_TLS", default_value = "/etc/baton/server-tls")]
+    server_tls: PathBuf,
+    /// Directory with tls.crt, tls.key and ca.crt for the control port. A client needs a certificate from this CA.
+    #[arg(long, env = "BATON_MANAGER_TLS", default_value = "/etc/baton/manager-tls")]
+    manager_tls: PathBuf,
+    /// Listen address for the operator's requests.
+    #[arg(long, env = "BATON_CONTROL_ADDRESS", default_value_t = all_interfaces(CONTROL_PORT))]
+    control_address: SocketAddr,
+    /// Listen address for the readiness probe (/readyz).
+    #[arg(long, env = "BATON_READINESS_ADDRESS", default_value_t = all_interfaces(READINESS_PORT))]
+    readiness_address: SocketAddr,
+    /// Log level or filter, for example info or baton=debug,warn.
+    #[arg(long, env = "BATON_LOG_LEVEL", default_value = "info")]
+    log_level: String,
+}
+
+/// Arguments of `baton instance check`.
+#[derive(Debug, Args)]
+pub(super) struct Check {
+    #[command(flatten)]
+    common: Common,
+    /// File to write the result to, as JSON.
+    #[arg(long, env = "BATON_RESULT_FILE", default_value = "/dev/termination-log")]
+    result_file: PathBuf,
+}
+
+impl Common {
+    /// Returns the image and the options. Paths become absolute, because `mysqld` changes its working directory.
+    fn split(self) -> io::Result<(Image, Config)> {
+        let (run_dir, tmp_dir) = (std::path::absolute(self.run_dir)?, std::path::absolute(self.tmp_dir)?);
+        Ok((Image { mysqld: self.mysqld, run_dir, tmp_dir }, self.mysql_config))
+    }
+}
+
+fn parse_config(text: &str) -> Result<Config, serde_json::Error> {
+    serde_json::from_str(text)
+}
+
+fn all_interfaces(port: u16) -> SocketAddr {
+    (Ipv6Addr::UNSPECIFIED, port).into()
+}
+
+pub(super) fn run(command: Instance) -> ExitCode {
+    let outcome = match command {
+        Instance::Install { dir } => instance::install(&dir),
+        Instance::Run(args) => manage(*args),
+        Instance::Check(args) => check(args),
+    };
+    outcome.map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
+}
+
+fn manage(args: Run) -> io::Result<()> {
+    let level = args.log_level.parse::<Level>().map_err(io::Error::other)?;
+    logging::start(&level, Format::automatic()).map_err(io::Error::other)?;
+    let (image, config) = args.common.split()?;
+    let settings = Settings {
+        image,
+        config,
+        server_id: args.server_id,
+        port: args.mysql_port,
+        pod_ip: args.pod_ip,
+        volume: std::path::absolute(args.volume)?,
+        server_tls: std::path::absolute(args.server_tls)?,
+        manager_tls: args.manager_tls,
+        control_address: args.control_address,
+        readiness_address: args.readiness_address,
+    };
+    block_on(instance::run(settings))?
+}
+
+fn check(args: Check) -> io::Result<()> {
+    let (image, config) = args.common.split()?;
+    let result = block_on(image.check(&config))?;
+    let text = termination_message(result.map_or_else(CheckResult::Failed, |it| CheckResult::Passed(it.to_string())))?;
+    super::print_line(&text);
+    let failed = |error| io::Error::other(format!("failed to write {}: {error}", args.result_file.display()));
+    fs::write(&args.result_file, text).map_err(failed)
+}
+
+/// Serializes a result, and shortens its message until the JSON fits. Kubernetes would cut the JSON itself.
+fn termination_message(mut result: CheckResult) -> io::Result<String> {
+    loop {
+        let text = serde_json::to_string(&result)?;
+        match &mut result {
+            CheckResult::Failed(problem) if text.len() > RESULT_MAX => {
+                problem.message.truncate(problem.message.floor_char_boundary(problem.message.len() / 2));
+            }
+            _ => return Ok(text),
+        }
+    }
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build()?;
+    let result = runtime.block_on(work);
+    // Do not wait for an export, or for a file operation on a volume that hangs.
+    runtime.shutdown_background();
+    Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::instances::cause::{Cause, Problem};
+
+    #[test]
+    fn long_result_is_shortened_to_valid_json() {
+        let text =
+            termination_message(CheckResult::Failed(Problem::new(Cause::InvalidConfig, "\"ä".repeat(9000)))).unwrap();
+        assert!(text.len() <= RESULT_MAX);
+        assert!(
+            matches!(serde_json::from_str(&text).unwrap(), CheckResult::Failed(it) if it.message.starts_with("\"ä"))
+        );
+    }
+}

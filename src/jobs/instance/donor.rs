@@ -1,0 +1,123 @@
+//! Checks that a server can be cloned, and reads the settings that the recipient must share with it.
+
+use secrecy::SecretString;
+
+use super::sql::texts;
+use crate::{
+    core::{
+        instances::{protocol::CloneRequest, settings::Config},
+        model::{id::ServerAddr, version::Flavor},
+    },
+    mysql::{
+        dialect::clone::{MATCHING_SETTING_NAMES, MATCHING_SETTINGS},
+        error::SessionError,
+        options::{Account, Options, Pem, Queries, Tls, TlsMode},
+        privileges,
+        session::{ConnectionHints, Session},
+    },
+};
+
+/// Timeout for connecting, in milliseconds.
+const CONNECT_MS: u64 = 10_000;
+/// Timeout for a query, in milliseconds. Listing the tables of a large server is slow.
+const QUERY_MS: u64 = 60_000;
+
+/// The global privileges that the account needs. Without `SELECT`, a table that the clone would lose could stay hidden.
+const PRIVILEGES: [&str; 2] = ["BACKUP_ADMIN", "SELECT"];
+
+const FACTS: &str = "SELECT @@global.gtid_mode, @@global.character_set_filesystem, \
+    EXISTS (SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone' AND PLUGIN_STATUS = 'ACTIVE')";
+
+/// Selects a table whose rows a clone would lose.
+const LOST_TABLE: &str = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), ENGINE \
+    FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE') \
+    AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema', 'information_schema') ORDER BY 1 LIMIT 1";
+
+/// The server that a clone copies.
+#[derive(Debug)]
+pub(super) struct Donor {
+    pub(super) address: ServerAddr,
+    options: Options,
+}
+
+/// The settings of a donor that its recipient must have too.
+#[derive(Debug)]
+pub(super) struct DonorSettings {
+    /// Page size, table name case, character set and collation.
+    pub(super) inheritable: Config,
+    /// Value of `character_set_filesystem`.
+    pub(super) filesystem: String,
+}
+
+impl Donor {
+    pub(super) fn new(request: &CloneRequest) -> Result<Self, String> {
+        let address = request.donor.parse::<ServerAddr>().map_err(|error| format!("invalid donor: {error}"))?;
+        let mode = match (request.require_tls, &request.ca) {
+            (false, _) => TlsMode::Preferred,
+            (true, None) => TlsMode::Required,
+            (true, Some(_)) => TlsMode::VerifyIdentity,
+        };
+        let names = request.tls_name.iter().map(|name| (address.clone(), name.clone())).collect();
+        let options = Options {
+            operator: Account { user: request.user.clone(), password: SecretString::from(request.password.0.clone()) },
+            operator_before: None,
+            replication: None,
+            tls: Tls::new(mode, request.ca.clone().map(|ca| Pem(ca.into_bytes())), None, names),
+            queries: Queries::default(),
+            read_replica_hosts: false,
+            networks: Default::default(),
+            keeps_semi_sync: false,
+            heartbeat_ms: 1000,
+            connect_ms: CONNECT_MS,
+        };
+        Ok(Self { address, options })
+    }
+
+    async fn connect(&self) -> Result<Session, SessionError> {
+        Box::pin(Session::connect(&self.address, &self.options, &ConnectionHints::default(), "baton/clone", CONNECT_MS))
+            .await
+    }
+
+    /// Checks whether the donor responds, even if with an error.
+    pub(super) async fn responds(&self) -> bool {
+        self.connect().await.map_or_else(|error| error.code.is_some(), |_| true)
+    }
+
+    /// Returns the donor's settings, or the reason why it cannot be cloned.
+    pub(super) async fn inspect(&self) -> Result<DonorSettings, String> {
+        let mut session = self.connect().await.map_err(|error| error.to_string())?;
+        if session.version.flavor != Flavor::MySql || !session.version.has_clone() {
+            return Err(format!("it runs {}, which has no clone plugin", session.version));
+        }
+        let facts = rows(&mut session, FACTS).await?.concat();
+        let [gtid_mode, filesystem, active] = facts.try_into().map_err(|_| "it returned an unexpected result")?;
+        if gtid_mode != "ON" {
+            return Err(format!("its gtid_mode is {gtid_mode}; set it to ON"));
+        }
+        if active != "1" {
+            return Err("its clone plugin is not active; run INSTALL PLUGIN clone SONAME 'mysql_clone.so' on it".into());
+        }
+        let held = privileges::held(&mut session, QUERY_MS).await.map_err(|error| error.to_string())?;
+        let missing = Vec::from_iter(PRIVILEGES.into_iter().filter(|privilege| !held.contains(*privilege))).join(", ");
+        if !missing.is_empty() {
+            return Err(format!(
+                "the account {} lacks a privilege; grant it {missing} ON *.*",
+                self.options.operator.user
+            ));
+        }
+        if let [table, engine] = rows(&mut session, LOST_TABLE).await?.concat().as_slice() {
+            return Err(format!(
+                "the table {table} uses {engine}, and a clone would leave it empty; convert it to InnoDB"
+            ));
+        }
+        let values = rows(&mut session, MATCHING_SETTINGS).await?.concat();
+        session.close().await;
+        let inheritable = MATCHING_SETTING_NAMES.map(str::to_owned).into_iter().zip(values).collect();
+        Ok(DonorSettings { inheritable, filesystem })
+    }
+}
+
+async fn rows(session: &mut Session, text: &str) -> Result<Vec<Vec<String>>, String> {
+    let results = session.query("a query on the donor", text, 1, QUERY_MS).await.map_err(|error| error.to_string())?;
+    Ok(results.iter().flatten().map(texts).collect())
+}

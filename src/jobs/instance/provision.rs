@@ -1,0 +1,143 @@
+//! Fills an empty volume, by a bootstrap or by a clone. The operator decides which.
+
+use std::{path::PathBuf, time::Duration};
+
+use tokio::{sync::oneshot, time::sleep};
+
+use super::{
+    accounts, clone,
+    files::{self, Volume},
+    manager::Manager,
+    options,
+    scratch::Scratch,
+    sql::SqlError,
+    time_zones,
+};
+use crate::{
+    core::instances::{
+        cause::Problem,
+        protocol::{Accounts, CloneProgress, CloneRequest, Phase},
+        settings::Config,
+    },
+    mysql::dialect::promotion,
+};
+
+/// First and longest delay after a failure.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+
+/// The operator's decision about an empty volume.
+#[derive(Debug)]
+pub(super) enum Order {
+    Bootstrap(Accounts),
+    Clone(CloneRequest),
+}
+
+/// Passes an order to [`create_data`]. Returns `false` unless the manager is waiting for one.
+pub(super) fn submit(manager: &Manager, order: Order) -> bool {
+    let (phase, clone) = match &order {
+        Order::Bootstrap(_) => (Phase::Bootstrapping, None),
+        Order::Clone(request) => (Phase::Cloning, Some(CloneProgress { donor: request.donor.clone(), percent: 0 })),
+    };
+    manager.update(|state| {
+        let accepted = state.waiting.take().is_some_and(|waiting| waiting.send(order).is_ok());
+        if accepted {
+            (state.report.phase, state.report.clone) = (phase, clone);
+        }
+        accepted
+    })
+}
+
+/// Returns when the volume has a data directory.
+pub(super) async fn create_data(manager: &Manager) {
+    let (mut scratch, mut backoff) = (None, BACKOFF.0);
+    while let Err(problem) = attempt(manager, &mut scratch).await {
+        // Flushing the new name can fail after the rename. The data directory must not be created twice.
+        if manager.settings.volume().has_data() {
+            tracing::warn!(error = problem.message, "failed to flush the name of the new data directory");
+            break;
+        }
+        manager.fail(problem);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(BACKOFF.1);
+    }
+    manager.update(|state| {
+        let report = &mut state.report;
+        (report.phase, report.has_data, report.problem, report.clone) = (Phase::Starting, true, None, None);
+    });
+}
+
+/// Waits for one order and executes it. `kept` holds the scratch server of the last attempt, which is used again if it
+/// is unchanged.
+async fn attempt(manager: &Manager, kept: &mut Option<Scratch>) -> Result<(), Problem> {
+    let options = options::for_new_data(&options::merge(&Config::new(), &manager.effective_config()));
+    if let Some(mut changed) = kept.take_if(|it| it.options != options || !it.process.is_running()) {
+        changed.process.kill().await;
+    }
+    let scratch = match kept.take() {
+        Some(scratch) => kept.insert(scratch),
+        None => kept.insert(Scratch::start(&manager.settings, options).await?),
+    };
+    let (sender, receiver) = oneshot::channel();
+    manager.update(|state| {
+        (state.report.phase, state.waiting) = (Phase::Waiting, Some(sender));
+        // The problem of a clone stays until a clone succeeds. Any other was that of the scratch server.
+        state.report.problem.take_if(|_| state.report.clone.is_none());
+    });
+    let order = tokio::select! {
+        Ok(order) = receiver => order,
+        exit = scratch.process.exited() => return Err(scratch.process.problem(&exit.describe("mysqld crashed"))),
+    };
+    let volume = manager.settings.volume();
+    match order {
+        Order::Bootstrap(accounts) => {
+            if let Err(error) = bootstrap(manager, scratch, &accounts).await {
+                scratch.process.kill().await;
+                return Err(scratch.process.problem(&format!("failed to create the first server: {error}")));
+            }
+            scratch.shut_down().await?;
+            publish(manager, volume.scratch(), None).await
+        }
+        Order::Clone(request) => match Box::pin(clone::run(manager, scratch, &request)).await {
+            Ok(inherited) => {
+                scratch.process.kill().await;
+                publish(manager, volume.partial_clone(), Some(inherited)).await
+            }
+            Err(problem) => {
+                let partial = volume.partial_clone();
+                if let Err(error) = files::blocking(move || files::remove(&partial)).await {
+                    tracing::warn!(%error, "failed to delete a partial clone");
+                    scratch.process.kill().await;
+                }
+                Err(problem)
+            }
+        },
+    }
+}
+
+/// Turns the scratch server into the first server of a cluster.
+async fn bootstrap(manager: &Manager, scratch: &Scratch, request: &Accounts) -> Result<(), SqlError> {
+    let mut unlogged = scratch.connect().await?;
+    unlogged.execute("SET SESSION sql_log_bin = 0").await?;
+    accounts::apply(&mut unlogged, request).await?;
+    time_zones::load(&manager.settings.image, &mut unlogged).await?;
+    // These statements are logged, so that the GTID set identifies the cluster's data from the start.
+    scratch.connect().await?.execute(&promotion::create_epoch_table().join("; ")).await
+}
+
+/// Flushes the directory `new` and makes it the data directory. `inherited` is set for a clone.
+async fn publish(manager: &Manager, new: PathBuf, inherited: Option<Config>) -> Result<(), Problem> {
+    let (root, persisted) = (manager.settings.volume.clone(), inherited.clone());
+    let publish = move || {
+        let volume = Volume(&root);
+        if let Some(inherited) = persisted {
+            files::remove(&volume.scratch())?;
+            files::write(&volume.reset_marker(), "")?;
+            files::write_json(&volume.inherited(), &inherited)?;
+        }
+        files::sync_tree(&new)?;
+        files::rename(&new, &volume.data())
+    };
+    files::blocking(publish).await.map_err(files::problem)?;
+    manager.update(|state| state.report.inherited = inherited.unwrap_or_default());
+    Ok(())
+}

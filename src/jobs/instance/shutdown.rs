@@ -1,0 +1,101 @@
+//! Stops the server without confirming a commit that no replica has.
+//!
+//! A clean shutdown confirms the commits that wait for a semi-sync ACK (M1 in `docs/mysql-behavior.md`). The server is
+//! therefore shut down cleanly only after `super_read_only` was set, which proves that no commit waits (M4). In every
+//! other case it is killed.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::{
+    manager::Manager,
+    process::Mysqld,
+    sql::{SqlError, within},
+    status::Role,
+};
+use crate::core::instances::protocol::Phase;
+
+/// Time for the operator's switchover to make a primary read-only.
+const SWITCHOVER: Duration = Duration::from_secs(20);
+/// Further time for the replicas to move to the new primary, and for this server to become a replica.
+const REPOINT: Duration = Duration::from_secs(5);
+/// Time for routing to stop sending clients to a replica.
+const DRAIN: Duration = Duration::from_secs(1);
+/// Timeout of each step of the fence.
+const STEP: Duration = Duration::from_secs(2);
+/// Time for a clean shutdown. The pod's grace period usually ends earlier.
+const SHUTDOWN: Duration = Duration::from_secs(3600);
+const POLL: Duration = Duration::from_millis(50);
+/// The error of `KILL` for a session that has ended.
+const ER_NO_SUCH_THREAD: u16 = 1094;
+
+/// Selects the sessions of all clients but this one, including replicas.
+const CLIENTS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads WHERE TYPE = 'FOREGROUND' \
+    AND CONNECTION_TYPE IS NOT NULL AND PROCESSLIST_ID <> CONNECTION_ID()";
+
+/// Enters [`Phase::Stopping`], and returns when `server` has exited.
+pub(super) async fn stop(manager: &Manager, server: Option<Mysqld>) {
+    let running = manager.phase() == Phase::Running;
+    manager.enter(Phase::Stopping);
+    let Some(mut server) = server else { return };
+    if running {
+        let fenced = tokio::select! {
+            _ = server.exited() => return,
+            fenced = Box::pin(async { wait_until_unused(manager).await; fence(manager).await }) => fenced,
+        };
+        match fenced {
+            Ok(()) => {
+                let clean = server.shut_down(SHUTDOWN).await;
+                return tracing::info!(clean, "shut down mysqld");
+            }
+            Err(error) => {
+                tracing::warn!(%error, "killing mysqld, because a clean shutdown could confirm unreplicated commits")
+            }
+        }
+    }
+    server.kill().await;
+}
+
+/// Gives the operator time to move the primary role and the clients away.
+async fn wait_until_unused(manager: &Manager) {
+    let Ok(role) = Role::read(manager).await else { return };
+    if !role.has_replicas {
+        if role.read_only {
+            sleep(DRAIN).await;
+        }
+        return;
+    }
+    // A server that is read-only and has replicas can be in the middle of a switchover.
+    if wait_for(manager, SWITCHOVER, |role| role.read_only).await {
+        wait_for(manager, REPOINT, |role| !role.has_replicas && role.has_channel).await;
+    }
+}
+
+/// Returns whether the server met `condition` within `limit`.
+async fn wait_for(manager: &Manager, limit: Duration, condition: fn(Role) -> bool) -> bool {
+    let met = async {
+        while !Role::read(manager).await.is_ok_and(condition) {
+            sleep(POLL).await;
+        }
+    };
+    timeout(limit, met).await.is_ok()
+}
+
+/// Disconnects the clients without confirming their commits (M3), and sets `super_read_only`.
+async fn fence(manager: &Manager) -> Result<(), SqlError> {
+    within(STEP, manager.query("SET GLOBAL offline_mode = ON")).await?;
+    within(STEP, kill_clients(manager)).await?;
+    within(STEP, manager.query("SET GLOBAL super_read_only = ON")).await.map(drop)
+}
+
+/// Kills the sessions that `offline_mode` leaves, which are those of administrators.
+async fn kill_clients(manager: &Manager) -> Result<(), SqlError> {
+    for id in manager.query(CLIENTS).await?.concat() {
+        match manager.query(&format!("KILL {id}")).await {
+            Err(error) if !error.is(&[ER_NO_SUCH_THREAD]) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
