@@ -42,10 +42,12 @@ impl Passwords {
         error
     }
 
-    /// Returns the result of a user-defined query, or an error if it contains a password.
-    pub(super) fn check(&self, value: Option<String>) -> Result<Option<String>, SessionError> {
+    /// Returns the result of a user-defined query, or an error if it contains a known or a `stored` password.
+    pub(super) fn check(&self, value: Option<String>, stored: &[String]) -> Result<Option<String>, SessionError> {
         match value {
-            Some(value) if self.reveals(&value, &[]) => Err(SessionError::new(FailureKind::Statement, WITHHELD)),
+            Some(value) if self.reveals(&value, &[]) || reveals(&value, stored.iter().map(String::as_str)) => {
+                Err(SessionError::new(FailureKind::Statement, WITHHELD))
+            }
             value => Ok(value),
         }
     }

@@ -372,7 +372,19 @@ impl Session {
             return Err(SessionError::new(FailureKind::NotMysql, &message));
         }
         let row = row.map_err(|error| self.passwords.redact(error.into()))?;
-        self.passwords.check(row.and_then(|row| rows::first_text(&row)))
+        let value = row.and_then(|row| rows::first_text(&row));
+        // A view can expose a channel's password before the survey has read it, so read it here too. The lag query runs
+        // every second and returns a number.
+        let is_text = value.as_ref().is_some_and(|text| text.trim().parse::<f64>().is_err());
+        let stored = if is_text && self.tls { self.stored_passwords(budget_ms).await? } else { Vec::new() };
+        self.passwords.check(value, &stored)
+    }
+
+    /// Returns the passwords of the server's replication channels, as far as Baton's account may read them.
+    async fn stored_passwords(&mut self, budget_ms: u64) -> Result<Vec<String>, SessionError> {
+        let text = dialect::survey::stored_accounts(self.version, true);
+        let rows = self.optional_rows("the query on mysql.slave_master_info", &text, budget_ms).await?;
+        Ok(rows.iter().flatten().filter_map(|row| rows::Named(row).text(&["password"])).collect())
     }
 
     /// Converts the session into a stream of binary log events, from the start of `file` to the current end of the last
