@@ -4,6 +4,8 @@ mod access;
 mod export;
 mod hook;
 mod import;
+mod instance;
+mod instance_pods;
 mod job;
 mod plugin;
 mod replay;
@@ -46,6 +48,9 @@ enum Command {
     /// Run a failover or an export. Used by the Jobs that the operator creates.
     #[command(subcommand)]
     Job(job::Job),
+    /// Run or check a MySQL server that Baton created. Used by the pods of spec.instances.
+    #[command(subcommand)]
+    Instance(instance::Instance),
     /// Run a built-in hook, configured by environment variables. Used by hook Jobs.
     #[command(subcommand)]
     Hook(hook::Hook),
@@ -168,6 +173,11 @@ struct Operator {
     #[command(flatten)]
     jobs: job::Pods,
     #[command(flatten)]
+    instances: instance_pods::InstancePods,
+    /// Whether to reconcile MysqlUser and MysqlDatabase objects.
+    #[arg(long, env = "BATON_USERS", default_value_t = false, action = clap::ArgAction::Set)]
+    users: bool,
+    #[command(flatten)]
     traces: traces::Collector,
 }
 
@@ -183,6 +193,7 @@ pub fn main() -> ExitCode {
         Command::Alerts { runbooks } => print(monitoring::rules(&runbooks)),
         Command::Operator(operator) => run(*operator),
         Command::Job(job) => job::run(job),
+        Command::Instance(command) => instance::run(command),
         Command::Hook(hook) => hook::run(hook),
         Command::Kubectl(plugin) => plugin::run(*plugin),
         Command::Import(import) => import::run(import),
@@ -227,6 +238,8 @@ fn run(operator: Operator) -> ExitCode {
         level,
         pod_name: operator.pod_name,
         jobs: operator.jobs.settings(operator.lease_tier),
+        instances: operator.instances.settings(),
+        users: operator.users,
         traces: operator.traces.settings(),
         files: operator.orchestrator_settings.map(|folder| Files { folder, reader: reload::read }),
     };

@@ -86,7 +86,7 @@ pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode
     Ok((response.status(), read(response, max_bytes).await?))
 }
 
-async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+pub(crate) async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
     let too_long = || format!("the response is larger than the limit of {max_bytes} bytes");
     if response.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > max_bytes))
     {

@@ -14,7 +14,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use crate::controllers::shared::JobSettings;
+pub use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
 use crate::{
     controllers::{
         cluster::{
@@ -26,10 +26,11 @@ use crate::{
             supervisors::supervise,
         },
         failover::traces::Traces,
-        fleet,
+        fleet, instances,
         routing::{RouteAccess, allowed::AllowedRoutes},
         shared::Shared,
-        tasks::spawn,
+        tasks::{Task, spawn},
+        users,
     },
     core::election::{Lost, Outcome, Timing},
     engine::{clock::SystemClock, recovery_limiter::RecoveryLimiter},
@@ -92,6 +93,10 @@ pub struct Settings {
     pub pod_name: String,
     /// Configuration of the Jobs that run failovers, hooks and exports. With `None`, the operator creates no Jobs.
     pub jobs: Option<JobSettings>,
+    /// Settings for the pods of `spec.instances`. With `None`, the operator runs no servers.
+    pub instances: Option<InstanceSettings>,
+    /// Whether the operator reconciles `MysqlUser` and `MysqlDatabase` objects.
+    pub users: bool,
     /// OTLP collector for recovery traces. `None` disables tracing.
     pub traces: Option<crate::controllers::failover::traces::Settings>,
     /// Directory of orchestrator configuration files that the `reload-configuration` API may apply to clusters. `None`
@@ -211,7 +216,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
         ownership: None,
     };
-    let fleets = spawn(fleet::run(shared.clone(), settings.namespaces.clone()));
+    let controllers = start_controllers(&shared, &settings, &controller);
     let release = CancellationToken::new();
     let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
     let ended = tokio::select! {
@@ -223,12 +228,23 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     stop.cancel();
     if result.is_ok() {
         // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
-        drop((shared, fleets));
+        drop((shared, controllers));
         let _flushed = timeout(SHUTDOWN_STEP_TIMEOUT, &mut publishing).await;
     }
     let _closed = timeout(SHUTDOWN_STEP_TIMEOUT, http.join_all()).await;
     drop(leadership_log);
     result
+}
+
+/// Starts the controllers that are outside the failover path.
+fn start_controllers(shared: &Shared, settings: &Settings, clusters: &Controller) -> Vec<Task> {
+    let namespaces = || settings.namespaces.clone();
+    let mut tasks = vec![
+        spawn(fleet::run(shared.clone(), namespaces())),
+        spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), clusters.known())),
+    ];
+    tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), clusters.known()))));
+    tasks
 }
 
 fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {

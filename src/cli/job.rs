@@ -129,7 +129,7 @@ impl Pods {
 }
 
 /// Returns the real uid of this process, or `None` on a system without `/proc`.
-fn own_uid() -> Option<u32> {
+pub(super) fn own_uid() -> Option<u32> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()
 }

@@ -42,3 +42,5 @@ tolerations: [{ key: node-role.kubernetes.io/control-plane, operator: Exists }]
 podLabels: { team: databases }
 podAnnotations: { example.org/note: text }
 env: [{ name: RUST_BACKTRACE, value: "1" }]
+instances: {enabled: true}
+users: {enabled: true}

@@ -2,6 +2,9 @@
 //!
 //! A failover changes only `status`, never `spec`, so GitOps tools see no drift.
 
+// The schema derive redeclares the spec inside a function. With `#[serde(remote)]`, nothing reads the fields of that copy.
+#![allow(dead_code)]
+
 pub mod export;
 pub mod failover;
 pub mod hooks;
@@ -67,7 +70,7 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
 )]
 #[serde(rename_all = "camelCase", remote = "Self")]
-#[schemars(rename = "MysqlClusterSpec")]
+#[schemars(!remote)]
 #[x_kube(validation = ("has(self.servers) != has(self.podSelector) || has(self.instances) && !has(self.servers)", "exactly one of servers and podSelector must be set, unless Baton creates all servers (instances)"))]
 #[x_kube(validation = ("has(self.credentials) || !has(self.servers) && !has(self.podSelector)", "servers and podSelector require credentials"))]
 #[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)", "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"))]

@@ -108,7 +108,8 @@ pub fn servers_of<'a>(
         let addr = ServerAddr::new(status.pod_ip.as_deref()?, port).ok().filter(|_| !ended)?;
         let place = spec.node_name.as_ref().and_then(|node| places.get(node)).cloned().unwrap_or_default();
         let labels = pod.labels().clone();
-        let facts = ServerFacts { zone: place.zone, region: place.region, labels, promotion: None, pod: true };
+        let facts =
+            ServerFacts { zone: place.zone, region: place.region, labels, promotion: None, pod: true, instance: None };
         let named = spec.hostname.as_ref().zip(spec.subdomain.as_ref());
         let tls_name = named.map(|(host, domain)| {
             format!("{host}.{domain}.{}.svc", pod.namespace().unwrap_or_else(|| "default".to_owned()))

@@ -4,7 +4,7 @@
 //! A cluster that is being deleted is managed until its finalizer is removed (see [`crate::controllers::failover::finalizers`]). While the API
 //! server is unavailable, the last reported state stays in force and the watches reconnect automatically.
 
-use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, fmt::Debug, sync::Arc};
 
 use k8s_openapi::api::core::v1::Node;
 use kube::{
@@ -284,16 +284,17 @@ impl LoopState {
     fn update_cluster(&mut self, key: &ClusterKey, cluster: &MysqlCluster) {
         if let Some(task) = self.tasks.get(key) {
             task.object.send_if_modified(|old| {
+                let cluster = with_generated_names(cluster);
                 let new = **old != *cluster;
                 if new {
-                    *old = Arc::new(cluster.clone());
+                    *old = Arc::new(cluster.into_owned());
                     self.publish(key, old);
                 }
                 new
             });
             return;
         }
-        let object = Arc::new(cluster.clone());
+        let object = Arc::new(with_generated_names(cluster).into_owned());
         self.publish(key, &object);
         let object = watch::Sender::new(object);
         let registered = watch::Sender::new(self.registered.get(key).cloned().unwrap_or_default());
@@ -364,6 +365,14 @@ impl LoopState {
             *old = places;
             new
         });
+    }
+}
+
+/// Avoids a copy of the clusters that have no generated names, because every change of one cluster compares all.
+fn with_generated_names(cluster: &MysqlCluster) -> Cow<'_, MysqlCluster> {
+    match cluster.spec.has_only_instances() {
+        true => Cow::Owned(cluster.clone().with_generated_names()),
+        false => Cow::Borrowed(cluster),
     }
 }
 

@@ -2,7 +2,10 @@
 //! recovery and then exits.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::{
+    api::core::v1::{Node, Pod},
+    apimachinery::pkg::apis::meta::v1::LabelSelector,
+};
 use kube::{Api, Client, ResourceExt, api::ListParams, core::Selector};
 
 use super::{
@@ -12,6 +15,7 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover},
+    controllers::instances::members,
     k8s::{
         deadline::{CallError, call},
         recovery_switch::Recoveries,
@@ -45,18 +49,20 @@ pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<D
     let records: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     let record = call("read the MysqlFailover", records.get(name)).await?;
     let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
-    let cluster = call("read the MysqlCluster", clusters.get(&record.spec.cluster_name)).await?;
+    let cluster = call("read the MysqlCluster", clusters.get(&record.spec.cluster_name)).await?.with_generated_names();
     let secrets = Secrets::read(&Api::namespaced(client.clone(), namespace), &cluster.spec).await?;
-    let pods = pods(client, namespace, &cluster).await?;
-    let places = if pods.is_empty() { Places::new() } else { places(client).await? };
-    let servers = servers_of(&pods, &places, cluster.spec.port);
+    let instances = pods(client, namespace, members::selector(&cluster)).await?;
+    let pods = pods(client, namespace, cluster.spec.pod_selector.clone()).await?;
+    let places = if pods.is_empty() && instances.is_empty() { Places::new() } else { places(client).await? };
+    let mut servers = servers_of(&pods, &places, cluster.spec.port);
+    servers.extend(members::servers(&cluster, &instances, &places));
     let now = Timestamp::now();
     let registered = registered(client, namespace, &cluster.name_any()).await?.at(now);
     Ok(merge_registration(validate(&cluster, &secrets, &servers, now)?, &registered, &Recoveries::Enabled))
 }
 
-async fn pods(client: &Client, namespace: &str, cluster: &MysqlCluster) -> Result<Vec<Pod>, ReadError> {
-    let Some(selector) = cluster.spec.pod_selector.clone() else { return Ok(Vec::new()) };
+async fn pods(client: &Client, namespace: &str, selector: Option<LabelSelector>) -> Result<Vec<Pod>, ReadError> {
+    let Some(selector) = selector else { return Ok(Vec::new()) };
     let selector = Selector::try_from(selector).map_err(|error| Invalid::Selector(error.to_string()))?;
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     Ok(call("list the pods", pods.list(&ListParams::default().labels_from(&selector))).await?.items)

@@ -42,6 +42,7 @@ use crate::{
     api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
     controllers::{
         failover::records::{membership::membership, rebuild::rebuilds},
+        instances::members,
         quarantine::export_job::exported_servers,
     },
     core::{
@@ -50,6 +51,7 @@ use crate::{
         model::{
             id::{ClusterKey, ServerAddr},
             membership::Membership,
+            policy::PromotionRule,
         },
         report::reason::Reason,
     },
@@ -85,7 +87,7 @@ pub struct Inputs {
     pub changes: mpsc::Sender<ClusterChange>,
 }
 
-/// Watch on the pods that match `spec.podSelector`.
+/// Watch on the pods that match `spec.podSelector`, or on those of the instances.
 struct Pods {
     selector: LabelSelector,
     stream: BoxStream<'static, watcher::Result<Event<Pod>>>,
@@ -113,6 +115,7 @@ struct Fingerprint {
     registered: MysqlRegistrationSpec,
     recoveries: Recoveries,
     problem: Option<String>,
+    instances: (Option<Problem>, Option<Problem>, Option<PromotionRule>),
 }
 
 /// The task that reconciles one `MysqlCluster`.
@@ -125,6 +128,7 @@ pub struct Reconciler {
     secrets_due: Instant,
     previous_account: PreviousAccount,
     pods: Option<Result<Pods, String>>,
+    instance_pods: Option<Result<Pods, String>>,
     last_sent: Option<Fingerprint>,
     /// The last validation succeeded. Only a valid object claims a name, servers and routes.
     valid: bool,
@@ -153,6 +157,7 @@ impl Reconciler {
             secrets_due: Instant::now(),
             previous_account: PreviousAccount::default(),
             pods: None,
+            instance_pods: None,
             last_sent: None,
             valid: false,
             in_force: false,
@@ -165,7 +170,9 @@ impl Reconciler {
         let mut claims = self.inputs.claims.changes();
         loop {
             let cluster = Arc::clone(&self.inputs.object.borrow_and_update());
-            self.watch_pods(&cluster.spec);
+            let api = Api::namespaced(self.client.clone(), &self.key.namespace);
+            watch_pods(&mut self.pods, cluster.spec.pod_selector.as_ref(), &api);
+            watch_pods(&mut self.instance_pods, members::selector(&cluster).as_ref(), &api);
             let known = self.secrets.as_ref().and_then(|read| read.as_ref().ok());
             if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.are_of(&cluster.spec)) {
                 Box::pin(self.read_secrets(&cluster.spec)).await;
@@ -177,6 +184,7 @@ impl Reconciler {
             tokio::select! {
                 changed = self.inputs.object.changed() => if changed.is_err() { break },
                 () = next_pods(&key, &mut self.pods) => {}
+                () = next_pods(&key, &mut self.instance_pods) => {}
                 Ok(()) = self.inputs.places.changed() => {}
                 Ok(()) = self.inputs.registered.changed() => {}
                 Ok(()) = self.inputs.acts.changed() => {}
@@ -188,23 +196,6 @@ impl Reconciler {
         self.inputs.claims.release(&self.key);
         // Sending fails only if the receiver is gone, so the error can be ignored.
         drop(self.inputs.changes.send(ClusterChange { key: self.key, what: Change::Gone }).await);
-    }
-
-    /// Starts, replaces or stops the pod watch when `spec.podSelector` changes.
-    fn watch_pods(&mut self, spec: &MysqlClusterSpec) {
-        let Some(selector) = &spec.pod_selector else {
-            self.pods = None;
-            return;
-        };
-        if matches!(&self.pods, Some(Ok(pods)) if pods.selector == *selector) {
-            return;
-        }
-        let parsed = Selector::try_from(selector.clone()).map_err(|error| error.to_string());
-        self.pods = Some(parsed.map(|parsed| {
-            let api = Api::<Pod>::namespaced(self.client.clone(), &self.key.namespace);
-            let stream = cache::watch(api, watcher::Config::default().labels_from(&parsed));
-            Pods { selector: selector.clone(), stream, mirror: Mirror::default(), failing: false, refused: None }
-        }));
     }
 
     /// Reads the Secrets. The previous values stay in use while the API server is unavailable.
@@ -228,31 +219,24 @@ impl Reconciler {
         });
     }
 
-    /// Returns the selected pods as servers, or `None` while their first list is pending.
-    fn pods(&self, port: u16) -> Option<Result<BTreeMap<ServerAddr, PodServer>, Invalid>> {
-        match &self.pods {
-            None => Some(Ok(BTreeMap::new())),
-            Some(Err(error)) => Some(Err(Invalid::Selector(error.clone()))),
-            Some(Ok(pods)) if !pods.mirror.complete() => {
-                pods.refused.clone().map(|error| Err(Invalid::Selector(error)))
+    /// Returns the selected pods and the instances as servers, or `None` while a first list is pending.
+    fn pods(&self, cluster: &MysqlCluster) -> Option<Result<BTreeMap<ServerAddr, PodServer>, Invalid>> {
+        let (selected, instances) = (listed_pods(self.pods.as_ref())?, listed_pods(self.instance_pods.as_ref())?);
+        let places = self.inputs.places.borrow();
+        Some(selected.and_then(|selected| {
+            let mut servers = servers_of(selected, &places, cluster.spec.port);
+            servers.extend(members::servers(cluster, instances?, &places));
+            match servers.len() > SERVERS_MAX {
+                true => Err(Invalid::Selector(format!("more than the limit of {SERVERS_MAX} running pods match"))),
+                false => Ok(servers),
             }
-            Some(Ok(pods)) => {
-                let servers = servers_of(pods.mirror.objects(), &self.inputs.places.borrow(), port);
-                Some(match pods.mirror.objects().find_map(|pod| cache::excess(&pod.metadata)) {
-                    Some(excess) => Err(Invalid::Selector(excess.to_owned())),
-                    None if servers.len() > SERVERS_MAX => {
-                        Err(Invalid::Selector(format!("more than the limit of {SERVERS_MAX} running pods match")))
-                    }
-                    None => Ok(servers),
-                })
-            }
-        }
+        }))
     }
 
     /// Sends the desired state or the rejection to the engine, unless nothing has changed. Returns `Err` if the channel
     /// is closed.
     async fn send_if_changed(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
-        let Some(pods) = self.pods(cluster.spec.port) else { return Ok(()) };
+        let Some(pods) = self.pods(cluster) else { return Ok(()) };
         let now = Timestamp::now();
         let (spec, selected) = (&cluster.spec, pods.as_ref().ok().cloned().unwrap_or_default());
         let (listed, maintenance) = match pods.and_then(|pods| servers(spec, &pods)) {
@@ -267,10 +251,14 @@ impl Reconciler {
         if self.last_sent.as_ref() == Some(&fingerprint) && self.claim(cluster, &listed) == self.duplicate {
             return Ok(());
         }
-        let validated = maintenance.and_then(|_| self.desired(cluster, &selected, now));
+        let validated = match members::without_servers(cluster) {
+            Some(problem) => Err(Invalid::NoInstances(problem)),
+            None => maintenance.and_then(|_| self.desired(cluster, &selected, now)),
+        };
         self.valid = validated.is_ok();
         self.duplicate = self.claim(cluster, &listed);
-        self.in_force = self.duplicate.is_none() && (self.valid || self.in_force);
+        let stop = self.duplicate.is_some() || matches!(validated, Err(Invalid::NoInstances(_)));
+        self.in_force = !stop && (self.valid || self.in_force);
         let what = match self.duplicate.clone().map_or(validated, |duplicate| Err(duplicate.into())) {
             Ok(desired) => {
                 Change::Desired(Box::new(merge_registration(desired, &fingerprint.registered, &fingerprint.recoveries)))
@@ -278,8 +266,11 @@ impl Reconciler {
             Err(error) => Change::Invalid(Refusal {
                 generation: cluster.metadata.generation,
                 cluster_name: cluster_name(cluster),
-                problem: Problem { category: error.category().to_owned(), message: error.to_string() },
-                stop: matches!(error, Invalid::Duplicate(_)),
+                problem: match error {
+                    Invalid::NoInstances(problem) => problem,
+                    error => Problem { category: error.category().to_owned(), message: error.to_string() },
+                },
+                stop,
                 changes: fingerprint.registered.changes.clone(),
             }),
         };
@@ -359,6 +350,11 @@ impl Reconciler {
             registered,
             recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
             problem: outcome.as_ref().err().map(ToString::to_string),
+            instances: (
+                members::without_servers(cluster),
+                members::problem(cluster),
+                members::adoption_rule(cluster).map(|(_, rule)| rule),
+            ),
         }
     }
 }
@@ -371,6 +367,31 @@ fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
     let address = server.to_string();
     status.primary.as_ref().is_some_and(|primary| *primary != address)
         && status.servers.iter().any(|known| known.address == address)
+}
+
+/// Starts, replaces or stops a pod watch when its selector changes.
+fn watch_pods(watch: &mut Option<Result<Pods, String>>, selector: Option<&LabelSelector>, api: &Api<Pod>) {
+    if matches!(watch, Some(Ok(pods)) if Some(&pods.selector) == selector) {
+        return;
+    }
+    *watch = selector.map(|selector| {
+        let parsed = Selector::try_from(selector.clone()).map_err(|error| error.to_string())?;
+        let stream = cache::watch(api.clone(), watcher::Config::default().labels_from(&parsed));
+        Ok(Pods { selector: selector.clone(), stream, mirror: Mirror::default(), failing: false, refused: None })
+    });
+}
+
+/// Returns the pods of a watch, or `None` while their first list is pending.
+fn listed_pods(watch: Option<&Result<Pods, String>>) -> Option<Result<Vec<&Pod>, Invalid>> {
+    match watch {
+        None => Some(Ok(Vec::new())),
+        Some(Err(error)) => Some(Err(Invalid::Selector(error.clone()))),
+        Some(Ok(pods)) if !pods.mirror.complete() => pods.refused.clone().map(|error| Err(Invalid::Selector(error))),
+        Some(Ok(pods)) => Some(match pods.mirror.objects().find_map(|pod| cache::excess(&pod.metadata)) {
+            Some(excess) => Err(Invalid::Selector(excess.to_owned())),
+            None => Ok(pods.mirror.objects().collect()),
+        }),
+    }
 }
 
 /// Waits until the selected pods may have changed. Never returns if there is no pod watch.

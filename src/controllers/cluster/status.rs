@@ -17,6 +17,7 @@ use crate::{
         common::Truth,
         mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus},
     },
+    controllers::instances::members::{CREATING, STOPPED},
     core::{
         failover::recovery::{Phase, Verdict},
         model::id::{Epoch, ServerAddr},
@@ -169,6 +170,9 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
         render_view(&mut status, view, previous, now);
         status.quarantined = quarantine::render(input, view, &previous.quarantined, previous.rebuilt.as_deref());
     }
+    if without_instances(input).is_some() {
+        status.answering = None;
+    }
     if let Some(last) = newer(input.last_failover.as_ref(), previous.last_failover.as_ref()) {
         status.last_failover = Some(last.clone());
     }
@@ -262,6 +266,9 @@ fn condition_of(type_: &'static str, answer: &ConditionValue) -> DesiredConditio
 
 /// Returns all conditions in the order in which the status lists them.
 fn wanted(input: &StatusInput) -> Vec<DesiredCondition> {
+    if let Some(problem) = without_instances(input) {
+        return conditions_without_instances(problem);
+    }
     let mut wanted = match &input.view {
         Some(view) => conditions_of_view(view),
         None => conditions_without_view(input.problem.is_none()),
@@ -279,6 +286,22 @@ fn wanted(input: &StatusInput) -> Vec<DesiredCondition> {
     });
     wanted.extend(warning(input));
     wanted
+}
+
+/// Returns why a cluster has no engine, if that is because its instances are being created or are stopped.
+fn without_instances(input: &StatusInput) -> Option<&Problem> {
+    input.problem.as_ref().filter(|problem| [CREATING, STOPPED].contains(&problem.category.as_str()))
+}
+
+/// Returns the conditions of a cluster that is being created or is stopped. Neither is an error, so it is not stalled.
+fn conditions_without_instances(Problem { category, message }: &Problem) -> Vec<DesiredCondition> {
+    let holds = |type_| match type_ {
+        "Reconciling" => Truth::from(category == CREATING),
+        "Ready" | "FailoverReady" | "Writable" | "Stalled" => Truth::False,
+        _ => Truth::Unknown,
+    };
+    let types = conditions_without_view(true).into_iter().map(|condition| condition.type_).chain(["Stalled"]);
+    types.map(|type_| DesiredCondition::new(type_, holds(type_), category, message)).collect()
 }
 
 /// Type of the condition that exists only while the spec has a warning.

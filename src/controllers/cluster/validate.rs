@@ -19,7 +19,7 @@ use secrecy::{ExposeSecret, SecretString};
 use super::{
     claims::Duplicate,
     dereference::{PodServer, Secrets, key_of},
-    status::workload,
+    status::{Problem, workload},
 };
 use crate::{
     api::{
@@ -28,6 +28,7 @@ use crate::{
     controllers::{
         failover::records::{membership::membership, rebuild},
         hooks::job,
+        instances::members,
         quarantine::export_job,
         routing::{external::ExternalRoutes, services::ServiceConfig},
     },
@@ -38,7 +39,8 @@ use crate::{
             membership::Membership,
             network::{Network, NetworkError},
             policy::{
-                DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Verification, Within,
+                DiscoverFrom, Discovery, InstancePolicy, Policy, Promotion, PromotionRule, RelayLog, RuleMatch,
+                Verification, Within,
                 patterns::{Compiler, PatternError},
             },
             snapshot::workload::Recorded,
@@ -108,6 +110,9 @@ pub enum Invalid {
     /// Another `MysqlCluster` of the namespace owns the cluster name, a server or a route.
     #[error(transparent)]
     Duplicate(#[from] Duplicate),
+    /// The cluster has only instances, and they are being created or are stopped.
+    #[error("{}", .0.message)]
+    NoInstances(Problem),
 }
 
 impl Invalid {
@@ -126,6 +131,7 @@ impl Invalid {
             Self::Secret(error) => error.category(),
             Self::Unusable { category, .. } => category,
             Self::Duplicate(duplicate) => duplicate.category(),
+            Self::NoInstances(_) => members::CREATING,
         }
     }
 }
@@ -241,6 +247,8 @@ pub struct Desired {
     /// Error message for the first spec field that holds an invalid Kubernetes object name. Only the route or hook with
     /// that field fails, and the cluster is still managed.
     pub invalid_name: Option<String>,
+    /// Problem that keeps the instances from matching the spec.
+    pub instances_problem: Option<Problem>,
 }
 
 /// Returns the display name of a cluster. This is `spec.clusterName` if set, else the last result of
@@ -269,7 +277,7 @@ pub fn validate(
         return Err(Invalid::Hook(problem));
     }
     let status = cluster.status.clone().unwrap_or_default();
-    let policy = Policy {
+    let mut policy = Policy {
         cluster_name: cluster_name(cluster),
         maintenance: under_maintenance(&spec.maintenance, &servers, spec.port, now)?,
         rebuilding: rebuild::unusable(&status),
@@ -286,7 +294,9 @@ pub fn validate(
         hooks: job::wanted(&spec.hooks),
         reading: routing::reading(spec),
         verification: verification(&spec.tls),
+        instances: instance_policy(cluster, secrets)?,
     };
+    policy.promotion.rules.extend(members::adoption_rule(cluster));
     let semi_sync = status.semi_sync.as_ref().and_then(membership);
     if let Some(route) = routing::first_duplicate(&key_of(cluster), spec) {
         return Err(Invalid::RouteTwice(route));
@@ -299,6 +309,7 @@ pub fn validate(
         connect: connect(spec, secrets, pods, &policy.discovery.networks)?,
         policy,
         invalid_name: names::invalid_in(spec),
+        instances_problem: members::problem(cluster),
         hooks: spec.hooks.clone(),
         routing: primary_service_config(spec),
         routes: routing::external_routes(&cluster.name_any(), spec),
@@ -313,6 +324,19 @@ pub fn validate(
         primary: status.primary.and_then(|text| text.parse().ok()),
         epoch: Epoch(status.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default()),
         semi_sync,
+    })
+}
+
+fn instance_policy(cluster: &MysqlCluster, secrets: &Secrets) -> Result<InstancePolicy, SecretError> {
+    let spec = &cluster.spec;
+    let Some(instances) = spec.instances.as_ref().filter(|_| spec.has_only_instances()) else {
+        return Ok(InstancePolicy::default());
+    };
+    let generated = spec.credentials.secret_name == wire::instances::names::operator_secret(&cluster.name_any());
+    let user = secrets.credentials.text_opt("replication-username")?.filter(|_| generated);
+    Ok(InstancePolicy {
+        asynchronous: instances.count <= 2 && spec.durability.mode == wire::DurabilityMode::AsFound,
+        replication_user: user.map(|user| user.expose_secret().to_owned()),
     })
 }
 

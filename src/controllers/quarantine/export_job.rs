@@ -9,10 +9,11 @@ use sha2::{Digest, Sha256};
 use crate::{
     api::{
         MysqlClusterStatus,
-        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, Tls},
+        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, Tls, instances::names::LABEL_INSTANCE},
     },
     controllers::cluster::dereference::PodServer,
     core::{
+        instances::protocol,
         model::id::{ClusterKey, ServerAddr},
         report::status::Quarantined,
     },
@@ -42,6 +43,8 @@ enum Target {
     Claim(String),
     /// An S3 bucket.
     S3(S3Export),
+    /// The volume of the instance itself, to which its manager exports. Holds the name of each instance by address.
+    Instances(BTreeMap<ServerAddr, String>),
 }
 
 impl Target {
@@ -60,16 +63,19 @@ impl Target {
                 let (endpoint, prefix) = (endpoint.unwrap_or_default(), prefix.unwrap_or_default());
                 format!("s3|{endpoint}|{}|{}|{prefix}", s3.region, s3.bucket)
             }
+            Self::Instances(_) => "instance".to_owned(),
         }
     }
 
-    /// Returns the destination as shown to users: the name of the PersistentVolumeClaim, or an `s3://` URL.
-    fn folder(&self) -> String {
-        match self {
+    /// Returns the destination as shown to users: the name of the PersistentVolumeClaim, or an `s3://` URL. Returns
+    /// `None` if `server` cannot export to it.
+    fn folder(&self, server: &ServerAddr) -> Option<String> {
+        Some(match self {
+            Self::Instances(names) => format!("{}/exports", names.get(server)?),
             Self::Claim(name) => name.clone(),
             Self::S3(S3Export { bucket, prefix: Some(prefix), .. }) => format!("s3://{bucket}/{prefix}"),
             Self::S3(S3Export { bucket, .. }) => format!("s3://{bucket}"),
-        }
+        })
     }
 
     /// Returns the volume that the Job writes to. An export to S3 is staged in an `emptyDir` on the node's disk.
@@ -80,7 +86,7 @@ impl Target {
                 let claim = PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None };
                 Volume { persistent_volume_claim: Some(claim), ..volume }
             }
-            Self::S3(_) => Volume { empty_dir: Some(EmptyDirVolumeSource::default()), ..volume },
+            Self::S3(_) | Self::Instances(_) => Volume { empty_dir: Some(EmptyDirVolumeSource::default()), ..volume },
         }
     }
 
@@ -113,8 +119,14 @@ pub struct ExportSettings {
 #[must_use]
 pub fn export_settings(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
+    let own_volumes = || {
+        let instances = pods.iter().filter(|(_, pod)| pod.facts.instance.is_some());
+        let named =
+            instances.filter_map(|(addr, pod)| Some((addr.clone(), pod.facts.labels.get(LABEL_INSTANCE)?.clone())));
+        spec.instances.as_ref().map(|_| Target::Instances(named.collect()))
+    };
     Some(ExportSettings {
-        target: Target::of(spec.failover.export.as_ref()?)?,
+        target: spec.failover.export.as_ref().map_or_else(own_volumes, Target::of)?,
         credentials: spec.credentials.secret_name.clone(),
         tls: spec.tls.clone(),
         names: names.collect(),
@@ -157,7 +169,7 @@ impl Export {
         };
         let host: String = plain(entry.server.host()).trim_start_matches(['-', '.']).chars().take(100).collect();
         let file = format!("{}-{host}-{}-{digest}", key.name, entry.server.port());
-        let place = format!("{}/{file}.binlog", config.target.folder());
+        let place = format!("{}/{file}.binlog", config.target.folder(&entry.server)?);
         Some(Self { job: format!("baton-export-{digest}"), place, file, set })
     }
 
@@ -166,6 +178,22 @@ impl Export {
     pub fn impossible(&self) -> Option<&'static str> {
         let reason = "the errant GTID set is too long for an export Job; follow status.quarantined[].instructions";
         (self.set.len() > SET_MAX).then_some(reason)
+    }
+
+    /// Builds the request to the instance manager, or returns `None` if a Job performs the export.
+    pub(crate) fn request(
+        &self,
+        key: &ClusterKey,
+        config: &ExportSettings,
+        entry: &Quarantined,
+    ) -> Option<protocol::Export> {
+        matches!(config.target, Target::Instances(_)).then(|| protocol::Export {
+            file: self.file.clone(),
+            set: self.set.clone(),
+            cluster: key.to_string(),
+            record: entry.record.clone().unwrap_or_default(),
+            server: entry.server.to_string(),
+        })
     }
 
     /// Builds the definition of the export Job.

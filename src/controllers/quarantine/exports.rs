@@ -12,10 +12,12 @@ use crate::{
             status::{Exported, Progress},
             validate::Desired,
         },
+        instances::manager::Managers,
         quarantine::export_job::{Export, ExportSettings},
         shared::Shared,
     },
     core::{
+        instances::protocol::{self, ExportState},
         model::id::{ClusterKey, ServerAddr},
         report::status::Quarantined,
     },
@@ -135,6 +137,21 @@ fn status((addr, (export, progress, _)): (&ServerAddr, &(Export, Progress, Insta
     (addr.clone(), status)
 }
 
+/// Asks an instance's manager to export to its own volume, or to verify the files if they exist.
+pub(super) async fn to_own_volume(
+    shared: &Shared,
+    key: &ClusterKey,
+    server: &ServerAddr,
+    request: &protocol::Export,
+) -> Progress {
+    let state = async { Managers::of(&shared.client, key).await?.post(server, protocol::EXPORT, request).await };
+    match Box::pin(state).await {
+        Ok(ExportState::Running) => Progress::Running,
+        Ok(ExportState::Succeeded) => Progress::Succeeded,
+        Ok(ExportState::Failed(error)) | Err(error) => Progress::Failed(error),
+    }
+}
+
 async fn progress(
     shared: &Shared,
     key: &ClusterKey,
@@ -143,6 +160,9 @@ async fn progress(
     export: &Export,
     one: &Quarantined,
 ) -> Progress {
+    if let Some(request) = export.request(key, spec, one) {
+        return to_own_volume(shared, key, &one.server, &request).await;
+    }
     if let Some(reason) = export.impossible() {
         return Progress::Failed(reason.to_owned());
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::{
+    controllers::cluster::status::Progress,
     controllers::{
         cluster::validate::Desired,
         failover::records::{Records, rebuild::RebuildPreconditions},
@@ -95,6 +96,15 @@ impl RebuildPort for RebuildAdapter {
         let (settings, export) = settings
             .zip(export)
             .ok_or("a rebuild requires an export of the errant transactions; set spec.failover.export")?;
+        if let Some(request) = export.request(&self.key, settings, entry) {
+            return match super::exports::to_own_volume(&self.shared, &self.key, &entry.server, &request).await {
+                Progress::Succeeded => Ok(()),
+                Progress::Failed(reason) => Err(format!("the instance manager failed to verify the export: {reason}")),
+                Progress::Pending | Progress::Running => {
+                    Err("waiting for the instance manager to verify the export".to_owned())
+                }
+            };
+        }
         let jobs = self
             .shared
             .jobs

@@ -19,9 +19,24 @@ pub(crate) async fn list_as<K: Resource + Clone + DeserializeOwned, T>(
     api: &Api<K>,
     keep: impl Fn(K) -> T,
 ) -> kube::Result<Vec<T>> {
+    list_selected(api, "", keep).await
+}
+
+/// Like [`list_as`], for the objects that match a label selector.
+pub(crate) async fn list_selected<K: Resource + Clone + DeserializeOwned, T>(
+    api: &Api<K>,
+    selector: &str,
+    keep: impl Fn(K) -> T,
+) -> kube::Result<Vec<T>> {
+    let label_selector = Some(selector.to_owned()).filter(|selector| !selector.is_empty());
     let (mut objects, mut token, mut kept) = (OBJECTS_MAX, None, Vec::new());
     loop {
-        let params = ListParams { limit: Some(objects), continue_token: token.clone(), ..ListParams::default() };
+        let params = ListParams {
+            limit: Some(objects),
+            continue_token: token.clone(),
+            label_selector: label_selector.clone(),
+            ..ListParams::default()
+        };
         let Some(page) = page(api, &params, if objects > 1 { BYTES_MAX } else { u64::MAX }).await? else {
             objects = objects.div_ceil(8);
             continue;

@@ -9,7 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
 /// Lowest uid in the range from which OpenShift assigns a block to each namespace.
-const OPENSHIFT_UID_MIN: u32 = 1_000_000_000;
+pub(crate) const OPENSHIFT_UID_MIN: u32 = 1_000_000_000;
 
 /// Labels or annotations.
 pub type Metadata = BTreeMap<String, String>;

@@ -11,7 +11,7 @@ pub struct Repair {
     /// Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
     /// without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
     /// replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
-    /// Servers under maintenance are skipped.
+    /// Servers under maintenance are skipped. Instances are always repaired.
     #[serde(default)]
     pub replicas: RepairMode,
 }

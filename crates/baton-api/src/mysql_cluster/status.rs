@@ -246,7 +246,8 @@ pub struct ExportStatus {
     /// State of the export: Pending, Running, Succeeded or Failed.
     pub state: ExportState,
 
-    /// Name of the export Job. To retry a failed export, delete the Job.
+    /// Name of the export Job. To retry a failed export, delete the Job. An instance exports to its own volume
+    /// without a Job, and this name then only identifies the export.
     pub job: String,
 
     /// Location of the exported binary log: CLAIM/FILE on a PersistentVolumeClaim, or `s3://BUCKET/KEY`.

@@ -7,7 +7,7 @@ use crate::{
     model::{
         id::ServerAddr,
         observation::{FailureKind, Observation},
-        policy::Policy,
+        policy::{InstanceRole, Policy},
         snapshot::{Reach, ServerState, Snapshot},
         topology::Topology,
     },
@@ -39,8 +39,10 @@ impl ReaderInputs<'_> {
     fn excluded(&self, addr: &ServerAddr) -> bool {
         let replica = matches!(self.topology.role_of(addr), Role::Replica | Role::IntermediatePrimary);
         let quarantined_server = self.quarantined.iter().any(|one| one.server == *addr);
+        let role = self.policy.servers.get(addr).and_then(|facts| facts.instance);
         !replica
             || quarantined_server
+            || role == Some(InstanceRole::JoiningOrLeaving)
             || self.policy.maintenance.contains(addr)
             || self.policy.rebuilding.contains(addr)
     }

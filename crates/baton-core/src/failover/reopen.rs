@@ -54,6 +54,9 @@ pub fn find(
     }
     let held = if asked {
         backoff_reason(past)
+    } else if policy.is_instance(primary) {
+        // An instance is read-only after every start, so a repetition is not a sign of intent.
+        forbidden_by_spec(primary, policy).or_else(|| backoff_reason(past))
     } else {
         forbidden_by_spec(primary, policy).or_else(|| cooldown_reason(policy, past))
     };
@@ -216,6 +219,9 @@ fn check_commits_can_complete(
     answering: &BTreeMap<&ServerAddr, &Observation>,
 ) -> Result<(), String> {
     let kept = persisted_membership(snapshot, policy, primary);
+    if policy.is_instance(primary) && policy.semi_sync.is_some() && snapshot.ledger.newest().is_none() {
+        return Err("waiting for semi-sync replicas, so that the first commit is already protected".to_owned());
+    }
     let persisted = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_some() && durability.wait_count == 0);
     if let Some(other) = persisted.filter(|_| kept.is_none()) {
         return Err(format!(

@@ -1,1 +1,162 @@
-//! Placeholder.
+//! The planner. It compares the instances with the spec, and returns the records to persist and the steps to execute.
+//!
+//! The caller persists the records before it executes a step, and every step is idempotent. Another leader can therefore
+//! continue at any point. A plan disrupts at most one working instance.
+
+mod faults;
+mod join;
+mod pods;
+mod progress;
+mod remove;
+mod revision;
+mod rollout;
+mod scale;
+mod storage;
+
+use std::collections::BTreeMap;
+
+pub use self::storage::size_for_new_claim;
+use super::{
+    cause::Problem,
+    state::{Instance, Membership, Record, Revision, State},
+};
+use crate::model::{id::ServerAddr, version::Version};
+
+/// One change to the instances, which are identified by number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Create the pod that checks the spec's image and options.
+    Check,
+    /// Create the claim.
+    CreateClaim(u32),
+    /// Record on the claim that its volume has the data of this version.
+    MarkData(u32, Version),
+    /// Request this size for the claim, in bytes.
+    Expand(u32, u64),
+    /// Mark the claim as retained, for this reason. It is never used again.
+    RetainClaim(u32, String),
+    /// Delete the claim.
+    DeleteClaim(u32),
+    /// Create the pod from the instance's revision.
+    CreatePod(u32),
+    /// Delete the pod gracefully, for this reason.
+    DeletePod(u32, &'static str),
+    /// Create the cluster's first server.
+    Bootstrap(u32),
+    /// Copy this donor.
+    Clone(u32, ServerAddr),
+    /// Send the options of the instance's revision to its manager.
+    Configure(u32),
+    /// Request a switchover to this server.
+    SwitchOver(ServerAddr),
+}
+
+impl Step {
+    /// Returns the number of the instance that the step changes.
+    #[must_use]
+    pub fn instance(&self) -> Option<u32> {
+        match *self {
+            Self::Check | Self::SwitchOver(_) => None,
+            Self::CreateClaim(number)
+            | Self::MarkData(number, _)
+            | Self::Expand(number, _)
+            | Self::RetainClaim(number, _)
+            | Self::DeleteClaim(number)
+            | Self::CreatePod(number)
+            | Self::DeletePod(number, _)
+            | Self::Bootstrap(number)
+            | Self::Clone(number, _)
+            | Self::Configure(number) => Some(number),
+        }
+    }
+}
+
+/// The result of planning.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    /// The records to persist, by instance number. An instance without a record has been removed.
+    pub records: BTreeMap<u32, Record>,
+    /// The current fault of each instance that has one, including faults that usually pass.
+    pub faults: BTreeMap<u32, Problem>,
+    /// The spec's revision, if it is accepted.
+    pub target: Option<Revision>,
+    /// The steps, in order.
+    pub steps: Vec<Step>,
+    /// Short description of what remains to be done. `None` if the instances match the spec.
+    pub progress: Option<String>,
+    /// The most important problem that does not pass by itself.
+    pub problem: Option<Problem>,
+    /// Number of instances that match the spec.
+    pub updated: usize,
+}
+
+/// Plans the next changes.
+#[must_use]
+pub fn plan(state: &State) -> Plan {
+    let mut plan = Plan {
+        records: state.instances.iter().map(|instance| (instance.number, instance.record.clone())).collect(),
+        faults: faults::find(state),
+        ..Plan::default()
+    };
+    revision::accept(state, &mut plan);
+    let recovering = state.engine.as_ref().is_some_and(|engine| engine.recovering);
+    if state.spec.stopped {
+        if !recovering {
+            pods::stop(state, &mut plan);
+        }
+    } else {
+        // A blocked failover may be waiting for a pod or for disk space, so these steps never pause.
+        pods::run(state, &mut plan);
+        storage::expand(state, &mut plan);
+        if !recovering {
+            join::admit(state, &mut plan);
+        }
+        if !recovering && !state.spec.paused {
+            change(state, &mut plan);
+        }
+    }
+    progress::describe(state, &mut plan);
+    plan
+}
+
+/// Adds, removes and updates instances.
+fn change(state: &State, plan: &mut Plan) {
+    join::provide_data(state, plan);
+    remove::finish(state, plan);
+    remove::replace_broken(state, plan);
+    scale::add(state, plan);
+    // The state does not show this plan's changes yet, so a disruption waits for the next plan.
+    let unchanged = plan.records.len() == state.instances.len()
+        && state.instances.iter().all(|instance| plan.records.get(&instance.number) == Some(&instance.record));
+    if unchanged && !scale::remove_surplus(state, plan) {
+        rollout::advance(state, plan);
+    }
+}
+
+impl Plan {
+    fn set_membership(&mut self, instance: &Instance, membership: Membership) {
+        if let Some(record) = self.records.get_mut(&instance.number) {
+            record.membership = membership;
+        }
+    }
+
+    fn set_revision(&mut self, instance: &Instance, revision: &str) {
+        if let Some(record) = self.records.get_mut(&instance.number) {
+            record.revision = Some(revision.to_owned());
+        }
+    }
+
+    /// Reports a problem, unless a more important one has been reported.
+    fn report(&mut self, problem: Problem) {
+        self.problem.get_or_insert(problem);
+    }
+
+    /// Returns the age of an instance's current fault in milliseconds, or `None` if it has none.
+    fn fault_age_ms(&self, instance: &Instance) -> Option<u64> {
+        let cause = self.faults.get(&instance.number)?.cause;
+        Some(instance.last_fault.filter(|(last, _)| *last == cause).map_or(0, |(_, age_ms)| age_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -6,6 +6,7 @@
 
 mod admission;
 mod failover;
+mod instances;
 mod reconnecting;
 mod rejoined;
 mod settings;
@@ -35,15 +36,13 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     };
     let excluded = policy.exclusion_reason(primary_addr).is_some();
     let leftover = last.filter(|_| !excluded).and_then(|last| leftover(snapshot, last, (primary_addr, primary)));
+    let of_instances = instances::due(snapshot, policy, last, (primary_addr, primary));
     if !primary.settings.writable() {
         let repoints = last
             .filter(|_| !excluded)
             .map(|last| repoint_to_read_only_primary(snapshot, policy, last, (primary_addr, primary)));
-        return leftover
-            .into_iter()
-            .chain(fences(snapshot, policy, last))
-            .chain(repoints.into_iter().flatten())
-            .collect();
+        let due = leftover.into_iter().chain(fences(snapshot, policy, last)).chain(repoints.into_iter().flatten());
+        return due.chain(of_instances).collect();
     }
     let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary_addr));
     let others =
@@ -60,7 +59,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
         |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none() || planned.action == Action::Fence;
     let due = others.filter_map(|(addr, state)| planned(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
-    let mut more = semi_sync::plan(snapshot, policy).duties;
+    let mut more = of_instances;
+    more.extend(semi_sync::plan(snapshot, policy).duties);
     if policy.may_release_commits() {
         more.extend(admission::due(snapshot, policy, primary_addr, primary));
         more.extend(unacknowledged::due(snapshot, policy, primary_addr, primary));

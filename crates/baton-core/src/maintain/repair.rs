@@ -1,4 +1,4 @@
-//! Plans the replica repairs that the spec enables. Repairs start threads that stopped without an error of their own,
+//! Plans the replica repairs that the spec enables, and those of the servers that Baton runs. Repairs start threads that stopped without an error of their own,
 //! repoint replicas whose source does not receive the primary's writes, and make writable replicas read-only.
 //!
 //! Repairs have the lowest priority. They never touch a server under maintenance, an old primary, or a server with
@@ -44,14 +44,15 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
         let seen = snapshot.servers.get(addr)?.answering()?;
         seen.settings.writable().then_some((addr, seen))
     });
-    let Some(primary) = primary.filter(|_| policy.repair_replicas) else { return repairs };
-    for (addr, state) in &snapshot.servers {
+    let Some(primary) = primary else { return repairs };
+    for (addr, state) in snapshot.servers.iter().filter(|(addr, _)| policy.repair_replicas || policy.is_instance(addr))
+    {
         let Some(seen) = state.answering().filter(|seen| !seen.channels.is_empty()) else { continue };
         let old = last.is_some_and(|record| record.phase.promoted() && record.old_primary == *addr);
         if addr == primary.0 || old || policy.exclusion_reason(addr).is_some() || errant(state, primary.1) {
             continue;
         }
-        match (Case { snapshot, topology, addr, state, seen, primary }).repair() {
+        match (Case { snapshot, topology, policy, addr, state, seen, primary }).repair() {
             Ok(Some((action, reason))) => repairs.due.push(PlannedAction { server: addr.clone(), action, reason }),
             Ok(None) => {}
             Err(reason) => {
@@ -72,6 +73,7 @@ fn errant(state: &ServerState, primary: &Observation) -> bool {
 struct Case<'a> {
     snapshot: &'a Snapshot,
     topology: &'a Topology,
+    policy: &'a Policy,
     addr: &'a ServerAddr,
     state: &'a ServerState,
     seen: &'a Observation,
@@ -84,7 +86,9 @@ impl Case<'_> {
     fn repair(&self) -> Result<Due, String> {
         let channel = only_channel(self.seen)?;
         let member = self.topology.members.get(self.addr);
-        let fed = member.is_some_and(|member| member.depth.is_some());
+        // Only a direct replica can send semi-sync ACKs, so instances do not replicate from each other.
+        let indirect = self.policy.is_instance(self.addr) && self.snapshot.source_of(channel) != Some(self.primary.0);
+        let fed = member.is_some_and(|member| member.depth.is_some()) && !indirect;
         let below = fed && matches!(self.topology.role_of(self.addr), Role::Replica | Role::IntermediatePrimary);
         match () {
             () if below && self.seen.settings.writable() => Ok(Some((Action::SetReadOnly, "the replica is writable"))),

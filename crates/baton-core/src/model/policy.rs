@@ -53,6 +53,33 @@ pub struct Policy {
     /// How Baton's connections check the servers' certificates.
     #[serde(default)]
     pub verification: Verification,
+    /// Settings for the servers that Baton runs.
+    #[serde(default, skip_serializing_if = "InstancePolicy::is_default")]
+    pub instances: InstancePolicy,
+}
+
+/// Settings for the servers that Baton runs.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct InstancePolicy {
+    /// Whether semi-sync must be off, because the cluster has too few servers for it.
+    pub asynchronous: bool,
+    /// User name of the generated replication account, which changes when passwords are rotated.
+    pub replication_user: Option<String>,
+}
+
+impl InstancePolicy {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The part that a server which Baton runs takes in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InstanceRole {
+    /// The instance is a full member.
+    Member,
+    /// The instance is being added or removed, and serves no reads.
+    JoiningOrLeaving,
 }
 
 /// The verification of the servers' certificates under `spec.tls`.
@@ -87,6 +114,12 @@ impl Policy {
         self.servers.get(addr).is_some_and(|facts| facts.pod)
     }
 
+    /// Returns whether Baton runs the server at this address.
+    #[must_use]
+    pub fn is_instance(&self, addr: &ServerAddr) -> bool {
+        self.servers.get(addr).is_some_and(|facts| facts.instance.is_some())
+    }
+
     /// Returns whether any of the cluster's servers is a pod.
     #[must_use]
     pub fn has_pods(&self) -> bool {
@@ -115,6 +148,9 @@ pub struct ServerFacts {
     /// Whether the server is a pod, whose address changes when it is recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pod: bool,
+    /// Set if Baton runs the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<InstanceRole>,
 }
 
 /// Settings for discovering servers that the spec does not list.

@@ -45,6 +45,7 @@ pub fn policy() -> Policy {
             port: 3306,
         },
         verification: crate::model::policy::Verification::Unverified,
+        instances: Default::default(),
         promotion: Promotion {
             registered: BTreeMap::new(),
             rules: Vec::new(),

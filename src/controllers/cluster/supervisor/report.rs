@@ -198,6 +198,7 @@ impl StatusReporter {
         let exports = exports.unwrap_or_default();
         let invalid_name = spec.and_then(|spec| spec.invalid_name.clone());
         let routes = invalid_name.map(|message| Problem { category: "InvalidSpec".to_owned(), message }).or(routes);
+        let routes = routes.or_else(|| spec.and_then(|spec| spec.instances_problem.clone()));
         let status = StatusInput {
             generation: refused.map_or_else(|| spec.and_then(|spec| spec.generation), |refused| refused.generation),
             cluster_name: name

@@ -6,6 +6,8 @@ pub const LABEL_INSTANCE: &str = "mysql.baton.dev/instance";
 pub const ANNOTATION_RESTART: &str = "mysql.baton.dev/restart";
 /// Annotation on a `MysqlCluster`. A new value rotates the generated passwords.
 pub const ANNOTATION_ROTATE_PASSWORDS: &str = "mysql.baton.dev/rotate-passwords";
+/// Annotation on a `MysqlCluster`. A new value renews the generated certificate.
+pub const ANNOTATION_RENEW_CERTIFICATE: &str = "mysql.baton.dev/renew-certificate";
 /// Name of the MySQL container.
 pub const CONTAINER: &str = "mysql";
 /// Path, in the MySQL container, of an option file with which the `mysql` client connects through the socket.

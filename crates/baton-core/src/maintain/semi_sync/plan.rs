@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{
     context::Context,
-    selection::{Unmet, exclusion},
+    selection::{Unmet, choose, exclusion},
 };
 use crate::{
     model::{
@@ -19,7 +19,7 @@ use crate::{
         observation::{Observation, Receiver, SemiSyncSource},
         pods,
         policy::{Mode, Policy},
-        snapshot::{Reach, Snapshot},
+        snapshot::{Reach, ServerState, Snapshot},
         version::Flavor,
     },
     rules::{Rule, holds},
@@ -45,7 +45,7 @@ pub struct Plan {
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     let Some(cx) = Context::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
     if !cx.seen.settings.writable() {
-        return Plan { record: substitutes(&cx), duties: Vec::new() };
+        return Plan { record: substitutes(&cx).or_else(|| first_membership(&cx)), duties: Vec::new() };
     }
     let choice = cx.choice();
     if policy.maintenance.contains(cx.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
@@ -95,6 +95,23 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
         more.ackers.insert(addr.clone());
     }
     (more != *known).then_some(more)
+}
+
+/// Returns the first membership of a read-only instance: a new cluster, or one that was recreated from its volumes.
+///
+/// A membership lets the primary become writable while some servers do not respond. Nothing is known about earlier
+/// semi-sync replicas here, so all servers must respond now, and none may have a transaction that the primary lacks.
+fn first_membership(cx: &Context<'_>) -> Option<Membership> {
+    let covered = |state: &ServerState| state.answering().is_some_and(|seen| cx.seen.executed.contains(&seen.total()));
+    let first =
+        cx.policy.is_instance(cx.primary) && cx.snapshot.ledger.newest().is_none() && cx.seen.channels.is_empty();
+    if !first || !cx.snapshot.servers.values().all(covered) {
+        return None;
+    }
+    // Stopped receivers qualify, because the recovery that makes the primary writable starts them.
+    let replicas = cx.answering().filter(|(addr, _)| cx.policy.exclusion_reason(addr).is_none()).collect();
+    let choice = choose((cx.primary, cx.seen), &replicas, &BTreeSet::new(), cx.policy, cx.spec);
+    choice.unmet.is_none().then(|| record(cx, &choice.ackers))
 }
 
 /// Returns the semi-sync membership to persist: the selected replicas (`wanted`), and every previous member that is not

@@ -1,0 +1,79 @@
+//! Diagnoses why an instance does not work.
+
+use std::collections::BTreeMap;
+
+use crate::instances::{
+    cause::{Cause, Problem},
+    protocol::Phase,
+    state::{Errant, Instance, State},
+};
+
+/// Free space below which a volume counts as full, in bytes.
+const FULL_BYTES: u64 = 16 << 20;
+
+/// Returns the most specific fault of each instance that has one.
+pub(super) fn find(state: &State) -> BTreeMap<u32, Problem> {
+    let fault = |instance: &Instance| {
+        let found = of_storage(instance).or_else(|| of_pod(instance)).or_else(|| of_server(instance))?;
+        // A stopped instance is expected to be unreachable, and its claim may wait for a pod.
+        let expected = state.spec.stopped && found.cause != Cause::DataLost;
+        let message = format!("{}: {}", state.name_of(instance), found.message);
+        (!expected).then_some((instance.number, Problem { message, ..found }))
+    };
+    state.instances.iter().filter_map(fault).collect()
+}
+
+fn of_storage(instance: &Instance) -> Option<Problem> {
+    let report = instance.report.as_ref();
+    let claim = instance.claim.as_ref().filter(|claim| !claim.deleting || instance.pod.is_some());
+    let (cause, message) = match claim {
+        None if instance.had_data() => (Cause::DataLost, "the PersistentVolumeClaim was deleted"),
+        Some(_) if instance.had_data() && report.is_some_and(|report| !report.has_data) => {
+            (Cause::DataLost, "the volume no longer has a data directory")
+        }
+        Some(claim) if !claim.bound => (
+            Cause::ClaimPending,
+            "the PersistentVolumeClaim is not bound; check its Events and spec.instances.storage.className",
+        ),
+        _ if report.and_then(|report| report.volume).is_some_and(|volume| volume.available < FULL_BYTES) => {
+            (Cause::VolumeFull, "the volume is full; increase spec.instances.storage.size")
+        }
+        _ => return None,
+    };
+    let problem = Problem::new(cause, message);
+    // A claim that waits for its first consumer stays unbound while the pod cannot be scheduled.
+    let scheduler = instance.pod.as_ref().and_then(|pod| pod.problem.as_ref()).filter(|_| cause == Cause::ClaimPending);
+    Some(scheduler.map_or(problem, |pod| Problem::new(cause, format!("{message}; {}", pod.message))))
+}
+
+fn of_pod(instance: &Instance) -> Option<Problem> {
+    let responds = instance.server.as_ref().is_some_and(|server| server.responds);
+    let unreachable = |message| Some(Problem::new(Cause::Unreachable, message));
+    match (&instance.pod, &instance.report) {
+        (None, _) => unreachable("the pod does not exist"),
+        (Some(_), Some(report)) => report.problem.clone(),
+        (Some(pod), None) if pod.problem.is_some() => pod.problem.clone(),
+        (Some(pod), None) if pod.deleting => unreachable("the pod is terminating"),
+        (Some(_), None) if responds => Some(Problem::new(
+            Cause::ManagerUnreachable,
+            "the instance manager does not respond; check that the operator can reach port 33070 of the pod",
+        )),
+        (Some(_), None) => unreachable("the pod does not respond"),
+    }
+}
+
+fn of_server(instance: &Instance) -> Option<Problem> {
+    let server = instance.server.as_ref()?;
+    match (server.errant, &server.replication_error) {
+        (Some(Errant::Rebuilding), _) => None,
+        (Some(_), _) => Some(Problem::new(
+            Cause::ErrantTransactions,
+            "the server has transactions that the primary lacks; see status.quarantined",
+        )),
+        (None, _) if !server.responds && instance.is(Phase::Running) => {
+            Some(Problem::new(Cause::Unreachable, "mysqld does not respond to the operator; see status.servers"))
+        }
+        (None, Some(error)) => Some(Problem::new(Cause::ReplicationFailed, error)),
+        (None, None) => None,
+    }
+}

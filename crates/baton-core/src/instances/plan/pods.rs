@@ -1,0 +1,101 @@
+//! Keeps a claim and a pod for each instance, or no pod if the cluster is stopped.
+
+use super::{Plan, Step, revision};
+use crate::instances::{
+    cause::{Cause, Problem},
+    protocol::Phase,
+    state::{Data, Instance, Membership, State},
+};
+
+/// Creates the missing claims and pods.
+pub(super) fn run(state: &State, plan: &mut Plan) {
+    for instance in &state.instances {
+        if instance.had_data() || instance.is(Phase::Running) {
+            record_data(instance, plan);
+        } else if follow_spec(state, instance, plan) {
+            continue;
+        }
+        let number = instance.number;
+        let has_revision = plan.records.get(&number).is_some_and(|record| record.revision.is_some());
+        let leaving = instance.record.membership == Membership::Leaving;
+        match (&instance.claim, &instance.pod) {
+            (_, Some(pod)) if pod.ended && !pod.deleting => {
+                plan.steps.push(Step::DeletePod(number, "it has terminated"))
+            }
+            // An instance that has had data never gets an empty volume.
+            (None, _) if instance.had_data() || leaving => {}
+            (None, _) => plan.steps.push(Step::CreateClaim(number)),
+            (Some(claim), None) if !claim.deleting && has_revision && !leaving => {
+                plan.steps.push(Step::CreatePod(number))
+            }
+            (Some(_), _) => {}
+        }
+    }
+}
+
+/// Records the version that runs on the volume, in the status and on the claim, which outlives the status.
+fn record_data(instance: &Instance, plan: &mut Plan) {
+    let Some(version) = instance.image_version().filter(|_| instance.is(Phase::Running)) else { return };
+    if let Some(record) = plan.records.get_mut(&instance.number) {
+        record.version = Some(version);
+    }
+    if instance.claim.as_ref().is_some_and(|claim| claim.data != Data::Of(version)) {
+        plan.steps.push(Step::MarkData(instance.number, version));
+    }
+}
+
+/// Updates an instance without data at once, because nothing depends on it. Returns whether it is being updated.
+fn follow_spec(state: &State, instance: &Instance, plan: &mut Plan) -> bool {
+    let wanted = revision::for_new_instance(state, plan);
+    if let Some(wanted) = wanted.filter(|wanted| instance.record.revision.as_ref() != Some(wanted)) {
+        plan.set_revision(instance, &wanted);
+        return true;
+    }
+    let (Some(revision), Some(pod)) = (state.revision_of(instance), &instance.pod) else { return false };
+    let other_config = instance.report.as_ref().is_some_and(|report| report.config != revision.config);
+    let outdated = !pod.deleting && (pod.hash != revision.pod_hash || other_config);
+    if outdated {
+        plan.steps.push(Step::DeletePod(instance.number, "the spec has changed"));
+    }
+    outdated
+}
+
+/// Takes the instances out of the topology, and then deletes their pods.
+pub(super) fn stop(state: &State, plan: &mut Plan) {
+    if !state.spec.standalone {
+        return stop_replicas(state, plan);
+    }
+    // The engine ends when the cluster has no members, so it does not take the shutdown for a failure.
+    let ended = state.engine.is_none();
+    for instance in &state.instances {
+        plan.set_membership(instance, Membership::Pending);
+        if ended && instance.record.membership == Membership::Pending {
+            delete_pod(instance, plan);
+        }
+    }
+}
+
+/// Stops the instances of a cluster that also has other servers, as far as those can do without them.
+fn stop_replicas(state: &State, plan: &mut Plan) {
+    if let Some(primary) = state.primary_instance() {
+        let name = state.name_of(primary);
+        let message = format!("the instances cannot stop while {name} is the primary; switch over to another server");
+        return plan.report(Problem::new(Cause::InvalidSpec, message));
+    }
+    for instance in &state.instances {
+        let server = instance.server.as_ref();
+        let released = state.is_writable() && server.is_none_or(|server| !server.promotable && !server.listed);
+        match instance.record.membership {
+            Membership::Pending => delete_pod(instance, plan),
+            Membership::Member => plan.set_membership(instance, Membership::Joining),
+            _ if released && state.can_spare(instance) => return plan.set_membership(instance, Membership::Pending),
+            _ => {}
+        }
+    }
+}
+
+fn delete_pod(instance: &Instance, plan: &mut Plan) {
+    if instance.pod.as_ref().is_some_and(|pod| !pod.deleting) {
+        plan.steps.push(Step::DeletePod(instance.number, "spec.instances.stopped is true"));
+    }
+}

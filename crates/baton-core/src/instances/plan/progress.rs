@@ -1,0 +1,86 @@
+//! Summarizes a plan for the status.
+
+use super::{Plan, Step, rollout, scale};
+use crate::instances::{
+    cause::Cause,
+    protocol::Phase,
+    state::{Errant, Instance, Membership, State, Switchover},
+};
+
+/// Time after which a fault that usually passes is reported as a problem, in milliseconds.
+const GRACE_MS: u64 = 60_000;
+/// The same for a claim that is not bound or a pod that is not scheduled.
+const PENDING_MS: u64 = 20_000;
+
+/// Sets the plan's count of updated instances, its progress and, if there is none yet, its problem.
+pub(super) fn describe(state: &State, plan: &mut Plan) {
+    let updated = state.active().filter(|instance| matches_spec(state, instance, plan)).count();
+    let lasting = state.active().filter(|instance| is_lasting(instance, plan));
+    if let Some(fault) = lasting.filter_map(|instance| plan.faults.get(&instance.number)).next().cloned() {
+        plan.report(fault);
+    }
+    plan.updated = updated;
+    plan.progress = plan.progress.take().or_else(|| progress(state, plan));
+}
+
+fn matches_spec(state: &State, instance: &Instance, plan: &Plan) -> bool {
+    let expanded = instance.claim.as_ref().is_some_and(|claim| claim.capacity >= state.spec.size);
+    let updated = plan.target.as_ref().is_some_and(|target| rollout::is_updated(instance, target));
+    updated && expanded && !scale::must_be_replaced(state, instance, plan)
+}
+
+fn is_lasting(instance: &Instance, plan: &Plan) -> bool {
+    let rebuildable = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuildable));
+    let grace_ms = match plan.faults.get(&instance.number).map(|fault| fault.cause) {
+        Some(Cause::Unreachable | Cause::ManagerUnreachable) => GRACE_MS,
+        Some(Cause::ErrantTransactions) if rebuildable => GRACE_MS,
+        Some(Cause::ClaimPending | Cause::Unschedulable) => PENDING_MS,
+        _ => 0,
+    };
+    plan.fault_age_ms(instance) >= Some(grace_ms)
+}
+
+fn progress(state: &State, plan: &Plan) -> Option<String> {
+    if state.spec.stopped {
+        let running = state.instances.iter().any(|instance| instance.pod.is_some());
+        return Some(if running { "stopping" } else { "stopped" }.to_owned());
+    }
+    let complete = plan.updated == state.spec.count && plan.records.len() == state.spec.count;
+    let durable = state.primary().is_some_and(|primary| primary.writable && primary.wait_count >= state.spec.acks);
+    if complete && durable {
+        return None;
+    }
+    let switching =
+        state.switchover == Switchover::Running || plan.steps.iter().any(|it| matches!(it, Step::SwitchOver(_)));
+    let activities = state.instances.iter().filter_map(|instance| activity(state, instance, plan));
+    Some(match activities.min_by_key(|(rank, _)| *rank) {
+        _ if switching => "switching over".to_owned(),
+        Some((_, activity)) => activity,
+        None if plan.target.is_none() && plan.problem.is_none() => "checking the image and options".to_owned(),
+        None if state.spec.paused => "paused".to_owned(),
+        None if !durable && !state.instances.is_empty() => "waiting for a writable primary".to_owned(),
+        None => format!("{} of {} updated", plan.updated, state.spec.count),
+    })
+}
+
+/// Describes what an instance is doing, with a rank that puts the most informative activity first.
+fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, String)> {
+    let name = state.name_of(instance);
+    let percent = instance.report.as_ref().and_then(|report| report.clone.as_ref()).map_or(0, |clone| clone.percent);
+    let rebuilding = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuilding));
+    let updating = |name: &String| instance.record.revision.as_ref() == Some(name) && plan.updated < state.spec.count;
+    let rolling = state.active().any(|other| other.record.revision != instance.record.revision);
+    Some(match instance.record.membership {
+        _ if instance.is(Phase::Cloning) => (0, format!("cloning {name}: {}%", percent / 5 * 5)),
+        _ if rebuilding => (0, format!("rebuilding {name}")),
+        _ if instance.works() => return None,
+        Membership::Leaving => (1, format!("removing {name}")),
+        Membership::Joining => (2, format!("{name} is catching up")),
+        Membership::Pending if instance.had_data() => (3, format!("starting {name}")),
+        Membership::Pending => (4, format!("creating {name}")),
+        Membership::Member if rolling && plan.target.as_ref().is_some_and(|target| updating(&target.name)) => {
+            (1, format!("updating {name} ({} of {} done)", plan.updated, state.spec.count))
+        }
+        Membership::Member => (5, format!("waiting for {name}")),
+    })
+}

@@ -1,0 +1,83 @@
+//! Removes instances. A claim is deleted only if it provably holds nothing that the primary lacks.
+
+use super::{Plan, Step, rollout};
+use crate::instances::{
+    cause::{Cause, Problem},
+    state::{Errant, Instance, Membership, State},
+};
+
+/// Number of retained claims at which Baton stops replacing instances.
+const RETAINED_MAX: usize = 2;
+/// Time for which a fault that cannot pass by itself must last before the instance is replaced, in milliseconds.
+const CONFIRM_MS: u64 = 30_000;
+
+/// Starts to remove one broken replica. The next plan adds its replacement.
+pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
+    if !state.is_writable() || plan.records.values().any(|record| record.membership == Membership::Leaving) {
+        return;
+    }
+    let Some(broken) = state.active().find(|instance| is_broken(state, instance, plan)) else { return };
+    if state.retained >= RETAINED_MAX && broken.claim.is_some() {
+        let message = format!(
+            "{} is not replaced, because the claims of {RETAINED_MAX} earlier instances await inspection; see \
+             status.rollout.retainedClaims, and delete those that you no longer need",
+            state.name_of(broken)
+        );
+        return plan.report(Problem::new(Cause::TooManyRetainedClaims, message));
+    }
+    plan.set_membership(broken, Membership::Leaving);
+}
+
+fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
+    let (Some(fault), Some(age_ms)) = (plan.faults.get(&instance.number), plan.fault_age_ms(instance)) else {
+        return false;
+    };
+    let patient_ms = state.spec.replace_after_ms;
+    let rebuildable = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuildable));
+    // A new instance with the same revision would fail in the same way, unless that revision works elsewhere.
+    let proven = state.active().any(|other| other.works() && other.record.revision == instance.record.revision);
+    let wait_ms = match fault.cause {
+        Cause::ErrantTransactions if rebuildable => patient_ms,
+        Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => CONFIRM_MS.min(patient_ms),
+        Cause::StartFailed if proven => CONFIRM_MS.min(patient_ms),
+        Cause::Unreachable | Cause::Unschedulable | Cause::ClaimPending if proven => patient_ms,
+        _ if plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target)) => patient_ms,
+        _ => return false,
+    };
+    instance.had_data() && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
+}
+
+/// Removes one leaving instance that the engine no longer depends on.
+pub(super) fn finish(state: &State, plan: &mut Plan) {
+    for instance in state.instances.iter().filter(|instance| instance.record.membership == Membership::Leaving) {
+        if instance.is_primary() {
+            // A failover promoted the instance before the engine learned that it was leaving.
+            plan.set_membership(instance, Membership::Member);
+        } else if !instance.had_data() || is_released(state, instance) {
+            // The claim comes first. If the operator stops in between, an unchanged claim is found again as an instance.
+            let claim = instance.claim.as_ref().filter(|claim| !claim.deleting);
+            plan.steps.extend(claim.map(|_| dispose_of_claim(instance, plan)));
+            plan.steps.push(Step::DeletePod(instance.number, "the instance is removed"));
+            plan.records.remove(&instance.number);
+            return;
+        }
+    }
+}
+
+/// Checks whether the engine can no longer promote the instance, and commits do not depend on it. The engine itself
+/// keeps counting an unresponsive semi-sync replica until others have its transactions.
+fn is_released(state: &State, instance: &Instance) -> bool {
+    let server = instance.server.as_ref();
+    let released = server.is_none_or(|server| !server.responds || !server.promotable && !server.listed);
+    state.is_writable() && released && state.can_spare(instance) && !instance.is_exempt()
+}
+
+fn dispose_of_claim(instance: &Instance, plan: &Plan) -> Step {
+    let redundant = instance.server.as_ref().is_some_and(|server| server.redundant);
+    match plan.faults.get(&instance.number) {
+        _ if !instance.had_data() => Step::DeleteClaim(instance.number),
+        None if redundant => Step::DeleteClaim(instance.number),
+        None => Step::RetainClaim(instance.number, "its transactions could not be compared with the primary's".into()),
+        Some(fault) => Step::RetainClaim(instance.number, format!("{}: {}", fault.cause, fault.message)),
+    }
+}

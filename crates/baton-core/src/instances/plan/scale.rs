@@ -1,0 +1,92 @@
+//! Keeps the number of instances. An instance is replaced by adding one and then removing the least useful one.
+
+use std::cmp::Reverse;
+
+use super::{Plan, Step, join, revision, rollout, storage};
+use crate::instances::state::{Instance, Membership, Record, State};
+
+/// Adds the missing instances.
+pub(super) fn add(state: &State, plan: &mut Plan) {
+    let has_source = state.primary().is_some();
+    let new_cluster = state.spec.standalone && join::may_initialize(state).is_ok();
+    let Some(revision) = revision::for_new_instance(state, plan).filter(|_| has_source || new_cluster) else { return };
+    let replaces = state.active().any(|instance| instance.had_data() && must_be_replaced(state, instance, plan));
+    let wanted = state.spec.count + usize::from(replaces || surges(state, plan));
+    let missing = wanted.saturating_sub(state.active().count());
+    if let Some(problem) = storage::check_fit(state).err().filter(|_| missing > 0) {
+        return plan.report(problem);
+    }
+    for number in (state.last_number.saturating_add(1)..).take(missing) {
+        let record = Record { membership: Membership::Pending, revision: Some(revision.clone()), version: None };
+        plan.records.insert(number, record);
+        plan.steps.extend([Step::CreateClaim(number), Step::CreatePod(number)]);
+    }
+}
+
+/// Checks whether an instance cannot be changed in place to match the spec.
+pub(super) fn must_be_replaced(state: &State, instance: &Instance, plan: &Plan) -> bool {
+    let too_new = plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target));
+    too_new || storage::is_outdated(state, instance)
+}
+
+/// Checks whether a rolling restart needs an additional instance now.
+fn surges(state: &State, plan: &Plan) -> bool {
+    let spec = &state.spec;
+    let needed = spec.surge || spec.standalone && spec.acks > 0 && spec.count <= spec.acks + 1;
+    let Some(target) = plan.target.as_ref().filter(|_| needed) else { return false };
+    // The additional instance stays until the last restarted one works again.
+    let surged = state.active().count() > spec.count;
+    let restarts = |instance: &Instance| {
+        let pending = rollout::needs_restart(instance, target) || surged && !rollout::is_updated(instance, target);
+        instance.had_data() && pending
+    };
+    state.active().any(restarts)
+}
+
+/// Starts to remove one instance if there are too many. Returns whether it did, or asked for a switchover to do so.
+pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
+    let unused = |instance: &&Instance| !instance.had_data() && !join::holds_data(instance, plan);
+    if let Some(instance) = state.active().filter(unused).find(|instance| storage::is_outdated(state, instance)) {
+        plan.set_membership(instance, Membership::Leaving);
+        return true;
+    }
+    let leaving = state.active().count() < state.instances.len();
+    if leaving || state.active().count() <= state.spec.count + usize::from(surges(state, plan)) {
+        return false;
+    }
+    let Some(instance) = least_useful(state, plan) else { return false };
+    let others_work = state.active().all(|other| other.number == instance.number || other.works());
+    if instance.is_primary() {
+        return others_work && rollout::switch_over(state, plan);
+    }
+    // An instance that replaces another must work before that one goes.
+    let removable = !instance.had_data() || state.is_writable() && (others_work || !instance.works());
+    if removable {
+        plan.set_membership(instance, Membership::Leaving);
+    }
+    removable
+}
+
+/// Returns the instance to remove: one that must be replaced, or else a broken one, or else one in the fullest zone. The
+/// primary is chosen only if it must be replaced and no replica must.
+fn least_useful<'a>(state: &'a State, plan: &Plan) -> Option<&'a Instance> {
+    let zone = |instance: &'a Instance| instance.server.as_ref().and_then(|server| server.zone.as_ref());
+    let replaces = state.active().any(|instance| must_be_replaced(state, instance, plan));
+    let replacing = replaces && state.active().count() == state.spec.count + 1;
+    let eligible = |instance: &&Instance| match replacing {
+        true => must_be_replaced(state, instance, plan),
+        false => !instance.is_primary(),
+    };
+    state.active().filter(|instance| !instance.is_exempt()).filter(eligible).min_by_key(|instance| {
+        let neighbors = state.active().filter(|other| other.works() && zone(other) == zone(instance)).count();
+        let kept = !must_be_replaced(state, instance, plan);
+        (
+            instance.is_primary(),
+            instance.had_data(),
+            instance.works(),
+            kept,
+            Reverse(neighbors),
+            Reverse(instance.number),
+        )
+    })
+}

@@ -1,0 +1,29 @@
+//! The operator's flags that configure the pods of `spec.instances`.
+
+use super::job::own_uid;
+use crate::{k8s::jobs::options::OPENSHIFT_UID_MIN, operator::InstanceSettings};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct InstancePods {
+    /// This operator's own image, from which MySQL pods copy the instance manager. If unset, the operator runs no MySQL
+    /// servers and refuses spec.instances.
+    #[arg(long, env = "BATON_INSTANCE_IMAGE")]
+    instance_image: Option<String>,
+    /// Pull policy of that image: Always, IfNotPresent or Never. If unset, the Kubernetes default applies.
+    #[arg(long, env = "BATON_INSTANCE_PULL_POLICY")]
+    instance_pull_policy: Option<String>,
+    /// Comma-separated image pull Secrets for MySQL pods.
+    #[arg(long, env = "BATON_INSTANCE_PULL_SECRETS", value_delimiter = ',')]
+    instance_pull_secrets: Vec<String>,
+}
+
+impl InstancePods {
+    pub(super) fn settings(self) -> Option<InstanceSettings> {
+        Some(InstanceSettings {
+            image: self.instance_image.filter(|image| !image.is_empty())?,
+            pull_policy: self.instance_pull_policy.filter(|policy| !policy.is_empty()),
+            pull_secrets: self.instance_pull_secrets.into_iter().filter(|name| !name.is_empty()).collect(),
+            platform_user: own_uid().is_some_and(|uid| uid >= OPENSHIFT_UID_MIN),
+        })
+    }
+}

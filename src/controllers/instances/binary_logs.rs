@@ -1,0 +1,46 @@
+//! Decides which binary logs an instance may purge. Performs no IO.
+
+use crate::core::{
+    instances::protocol::{Purge, Volume},
+    model::{gtid::GtidSet, snapshot::Snapshot},
+};
+
+/// Age at which a binary log is purged, in seconds.
+const KEEP_S: u64 = 86_400;
+/// Use of the volume from which binary logs are purged whatever their age, in percent.
+const URGENT_PERCENT: u32 = 90;
+
+pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
+    volume.is_some_and(|volume| volume.used_percent() >= URGENT_PERCENT)
+}
+
+/// Returns the request that purges only what every server has executed, or `None` if some server was never probed.
+pub(super) fn purge(snapshot: &Snapshot, volume: Option<Volume>) -> Option<Purge> {
+    let servers = snapshot.servers.values().filter(|state| !state.is_binlog_reader());
+    let sets: Option<Vec<GtidSet>> = servers.map(|state| Some(state.last.as_ref()?.executed.clone())).collect();
+    let common = sets?.into_iter().reduce(|common, set| common.subtract(&common.subtract(&set)))?;
+    Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { KEEP_S } })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::{
+        model::observation::FailureKind,
+        testing::snapshot::{Cluster, addr, transactions},
+    };
+
+    #[test]
+    fn unreachable_replica_keeps_the_logs_that_it_needs() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").observation.executed = transactions(1, 3);
+        cluster.look();
+        cluster.fail("r2", FailureKind::Refused);
+        let mut snapshot = cluster.look();
+        let full = Some(Volume { total: 100, available: 5 });
+        assert_eq!(purge(&snapshot, full), Some(Purge { replicated: transactions(1, 3).to_string(), min_age_s: 0 }));
+        assert_eq!(purge(&snapshot, None).unwrap().min_age_s, KEEP_S);
+        snapshot.adopt([&addr("new")]);
+        assert_eq!(purge(&snapshot, full), None);
+    }
+}

@@ -1,0 +1,275 @@
+//! Issues and renews the certificates of a cluster's servers and of its instance managers.
+//!
+//! The pods always mount the Secret `NAME-server-tls`, into which a user's certificate is copied after it has been
+//! checked. A new CA is trusted before it is used, because the kubelets update mounted Secrets at different times.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp, tz::TimeZone};
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+};
+use rustls::{
+    RootCertStore,
+    client::{WebPkiServerVerifier, danger::ServerCertVerifier},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    sign::CertifiedKey,
+};
+use serde_json::json;
+use x509_cert::der::Decode;
+
+use super::{
+    digest,
+    manager::Managers,
+    secrets::{self, Content},
+    spec::Cluster,
+    steps::Failure,
+};
+use crate::{
+    api::mysql_cluster::instances::names,
+    core::instances::{
+        cause::{Cause, Problem},
+        protocol::TLS_NAME,
+    },
+    k8s::deadline::call,
+};
+
+const CA: &str = "ca.crt";
+const CA_KEY: &str = "ca.key";
+const CERTIFICATE: &str = "tls.crt";
+const KEY: &str = "tls.key";
+const SERVER_DAYS: i64 = 90;
+const RENEW_DAYS: i64 = 30;
+const CA_DAYS: i64 = 20 * 365;
+/// Time within which every kubelet has updated a mounted Secret, in seconds.
+const SPREAD_S: i64 = 120;
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// Returns the identity for calling the cluster's managers, which is created once.
+pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Managers, Failure> {
+    let create = |content: &mut Content| {
+        if content.data.is_empty() {
+            // The CA's key is discarded, so that no other certificate is ever accepted.
+            let ca = new_ca()?;
+            *content = issue(&ca, vec![TLS_NAME.to_owned()], CA_DAYS, true)?;
+        }
+        Ok(())
+    };
+    let name = names::manager_secret(&cluster.key.name);
+    let content =
+        secrets::update(api, cluster, &name, |content| create(content).map_err(|error: Error| failed(&error))).await?;
+    let [ca, certificate, key] = [CA, CERTIFICATE, KEY].map(|key| content.get(key).as_bytes());
+    let unusable =
+        |error| Problem::new(Cause::InvalidCertificate, format!("Secret {name} is unusable ({error}); delete it"));
+    Ok(Managers::new(ca, certificate, key).map_err(unusable)?)
+}
+
+/// Brings the servers' certificate up to date, and returns the content of its Secret.
+pub(super) async fn servers(api: &Api<Secret>, cluster: &Cluster) -> Result<Content, Failure> {
+    let (name, now) = (names::server_secret(&cluster.key.name), Timestamp::now());
+    if let Some(given) = &cluster.spec.certificate_secret_name {
+        let secret = call("read the certificate's Secret", api.get_opt(given)).await?;
+        let content = secret.as_ref().map(Content::of).ok_or_else(|| Error::from("it does not exist"));
+        let checked = content
+            .and_then(|content| verify(&content, &cluster.dns_name(&cluster.instance_name(1))).map(|()| content));
+        let invalid = |error| {
+            let message =
+                format!("Secret {given} cannot be used as a certificate for {}: {error}", cluster.dns_name("*"));
+            Problem::new(Cause::InvalidCertificate, message)
+        };
+        let given = checked.map_err(invalid)?;
+        let made_for = digest(&json!(given.get(CERTIFICATE)));
+        return secrets::update(api, cluster, &name, |stored| {
+            rotate(stored, given.get(CA), &made_for, now, || Ok(given.clone()))
+        })
+        .await;
+    }
+    let create = |content: &mut Content| {
+        if content.data.is_empty() {
+            *content = new_ca().map_err(|error| failed(&error))?;
+        }
+        Ok(())
+    };
+    let ca = secrets::update(api, cluster, &names::ca_secret(&cluster.key.name), create).await?;
+    let hosts = host_names(cluster);
+    let made_for = digest(&json!([ca.get(CA), hosts, cluster.annotation(names::ANNOTATION_RENEW_CERTIFICATE)]));
+    let renew = |stored: &mut Content| {
+        if expiry_s(stored).is_none_or(|expiry| expiry - now.as_second() < RENEW_DAYS * 86_400) {
+            stored.made_for.clear();
+        }
+        rotate(stored, ca.get(CA), &made_for, now, || issue(&ca, hosts, SERVER_DAYS, false))
+    };
+    secrets::update(api, cluster, &name, renew).await
+}
+
+/// Takes the next step toward a certificate from `ca`: trust that CA, then use the new certificate, and then stop
+/// trusting the old CA.
+fn rotate(
+    stored: &mut Content,
+    ca: &str,
+    made_for: &str,
+    now: Timestamp,
+    new: impl FnOnce() -> Result<Content, Error>,
+) -> Result<(), Problem> {
+    let trusted = stored.get(CA).to_owned();
+    if !trusted.is_empty() && !trusted.contains(ca) {
+        stored.set(CA, format!("{ca}\n{trusted}"));
+    } else if trusted != ca && !stored.is_older_than(SPREAD_S, now) {
+        return Ok(());
+    } else if stored.made_for != made_for || stored.get(CERTIFICATE).is_empty() {
+        let new = new().map_err(|error| failed(&error))?;
+        stored.data.extend([CERTIFICATE, KEY].map(|key| (key.to_owned(), new.get(key).to_owned())));
+        stored.data.entry(CA.to_owned()).or_insert_with(|| ca.to_owned());
+        made_for.clone_into(&mut stored.made_for);
+    } else if trusted != ca {
+        stored.set(CA, ca);
+    } else {
+        return Ok(());
+    }
+    stored.changed_at = Some(now);
+    Ok(())
+}
+
+/// Returns the names under which clients and the operator reach the servers.
+fn host_names(cluster: &Cluster) -> Vec<String> {
+    let (spec, namespace) = (&cluster.object.spec, &cluster.key.namespace);
+    let services =
+        spec.routing.iter().flat_map(|routing| [&routing.primary_service, &routing.replica_service]).flatten();
+    let suffixes = [
+        String::new(),
+        format!(".{namespace}"),
+        format!(".{namespace}.svc"),
+        format!(".{namespace}.svc.cluster.local"),
+    ];
+    let of_services = services.flat_map(|service| suffixes.iter().map(move |suffix| format!("{service}{suffix}")));
+    let all = cluster.dns_name("*");
+    let domain = spec.domain.iter().map(|domain| domain.trim_end_matches('.').to_owned());
+    [format!("{all}.cluster.local"), all].into_iter().chain(of_services).chain(domain).collect()
+}
+
+fn params(name: &str, hosts: Vec<String>, days: i64) -> Result<CertificateParams, Error> {
+    let date = |days: i64| -> Result<_, Error> {
+        let date = (Timestamp::now() + SignedDuration::from_hours(24 * days)).to_zoned(TimeZone::UTC).date();
+        Ok(rcgen::date_time_ymd(date.year().into(), u8::try_from(date.month())?, u8::try_from(date.day())?))
+    };
+    let mut params = CertificateParams::new(hosts)?;
+    params.distinguished_name.push(DnType::CommonName, name);
+    (params.not_before, params.not_after) = (date(-1)?, date(days)?);
+    Ok(params)
+}
+
+/// Returns the parameters of the CA with this key. Its name is derived from the key, so that two CAs never share one.
+fn ca_params(key_pem: &str) -> Result<CertificateParams, Error> {
+    let mut params = params(&format!("Baton CA {}", digest(&json!(key_pem))), Vec::new(), CA_DAYS)?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params)
+}
+
+fn new_ca() -> Result<Content, Error> {
+    let (key, mut content) = (KeyPair::generate()?, Content::default());
+    content.set(CA_KEY, key.serialize_pem());
+    content.set(CA, ca_params(content.get(CA_KEY))?.self_signed(&key)?.pem());
+    Ok(content)
+}
+
+fn issue(ca: &Content, hosts: Vec<String>, days: i64, client: bool) -> Result<Content, Error> {
+    let issuer = Issuer::new(ca_params(ca.get(CA_KEY))?, KeyPair::from_pem(ca.get(CA_KEY))?);
+    let (key, mut params) = (KeyPair::generate()?, params("Baton instance", hosts, days)?);
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.extended_key_usages.extend(client.then_some(ExtendedKeyUsagePurpose::ClientAuth));
+    let mut content = Content::default();
+    content.set(CA, ca.get(CA));
+    content.set(CERTIFICATE, params.signed_by(&key, &issuer)?.pem());
+    content.set(KEY, key.serialize_pem());
+    Ok(content)
+}
+
+/// Checks a certificate as the operator's connections would.
+fn verify(content: &Content, host: &str) -> Result<(), Error> {
+    if let Some(key) = [CA, CERTIFICATE, KEY].into_iter().find(|key| content.get(key).is_empty()) {
+        return Err(format!("it has no key {key}").into());
+    }
+    let certificates = |key| CertificateDer::pem_slice_iter(content.get(key).as_bytes()).collect::<Result<Vec<_>, _>>();
+    let (provider, chain, mut roots) =
+        (Arc::new(rustls::crypto::ring::default_provider()), certificates(CERTIFICATE)?, RootCertStore::empty());
+    roots.add_parsable_certificates(certificates(CA)?);
+    let (leaf, intermediates) = chain.split_first().ok_or("tls.crt has no certificate")?;
+    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
+    match verifier.verify_server_cert(leaf, intermediates, &ServerName::try_from(host)?, &[], UnixTime::now()) {
+        // The message of this error contains the current time.
+        Err(rustls::Error::InvalidCertificate(rustls::CertificateError::ExpiredContext { .. })) => {
+            Err("it has expired")?
+        }
+        result => result?,
+    };
+    CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(content.get(KEY).as_bytes())?, &provider)?;
+    Ok(())
+}
+
+/// Returns the time at which a certificate expires, in Unix seconds.
+pub(super) fn expiry_s(content: &Content) -> Option<i64> {
+    let der = CertificateDer::from_pem_slice(content.get(CERTIFICATE).as_bytes()).ok()?;
+    let certificate = x509_cert::Certificate::from_der(&der).ok()?;
+    certificate.tbs_certificate().validity().not_after.to_unix_duration().as_secs().try_into().ok()
+}
+
+fn failed(error: &Error) -> Problem {
+    Problem::new(Cause::InvalidCertificate, format!("failed to issue a certificate: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::spec::tests::cluster, *};
+
+    const HOST: &str = "shop-7.shop-instances.prod.svc";
+
+    fn issued(ca: &Content) -> Content {
+        issue(ca, host_names(&cluster(&json!({}))), SERVER_DAYS, false).unwrap()
+    }
+
+    #[test]
+    fn certificate_is_valid_for_instances_and_services_only() {
+        let content = issued(&new_ca().unwrap());
+        for host in [HOST, "shop", "shop-replicas.prod.svc.cluster.local"] {
+            verify(&content, host).unwrap();
+        }
+        assert!(verify(&content, "shop-7.shop-instances.other.svc").is_err());
+        assert!((88..=90).contains(&((expiry_s(&content).unwrap() - Timestamp::now().as_second()) / 86_400)));
+    }
+
+    #[test]
+    fn wrong_key_or_ca_is_refused() {
+        let (content, other) = (issued(&new_ca().unwrap()), issued(&new_ca().unwrap()));
+        for key in [CA, KEY] {
+            let mut mixed = content.clone();
+            mixed.set(key, other.get(key));
+            assert!(verify(&mixed, HOST).is_err(), "{key}");
+        }
+    }
+
+    /// A pod may still have the previous content of the Secret while another has the current one.
+    #[test]
+    fn change_of_ca_keeps_consecutive_versions_compatible() {
+        let (old, new, mut stored) = (new_ca().unwrap(), new_ca().unwrap(), Content::default());
+        rotate(&mut stored, old.get(CA), "old", Timestamp::UNIX_EPOCH, || Ok(issued(&old))).unwrap();
+        let mut changes = Vec::new();
+        for second in (1..400).step_by(10) {
+            let before = stored.clone();
+            rotate(&mut stored, new.get(CA), "new", Timestamp::from_second(second).unwrap(), || Ok(issued(&new)))
+                .unwrap();
+            for (server, client) in [(&before, &stored), (&stored, &before)] {
+                let mut mixed = server.clone();
+                mixed.set(CA, client.get(CA));
+                verify(&mixed, HOST).unwrap();
+            }
+            changes.extend((stored != before).then_some(second));
+        }
+        assert_eq!((changes, stored.get(CA)), (vec![1, 121, 241], new.get(CA)));
+    }
+}

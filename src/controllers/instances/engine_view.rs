@@ -1,0 +1,201 @@
+//! Reduces the engine's state to what the planner needs. Performs no IO.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use crate::{
+    api::mysql_cluster::{AcknowledgedStatus, QuarantineStatus, RebuildState},
+    core::{
+        failover::candidate,
+        instances::state::{Engine, Errant, Primary, Server},
+        model::{
+            gtid::GtidSet,
+            id::ServerAddr,
+            observation::{Channel, Observation, Receiver},
+            policy::PromotionRule,
+            snapshot::ServerState,
+            time::Mono,
+        },
+    },
+    engine::cluster_state::ClusterState,
+};
+
+/// Lag up to which a replica counts as caught up, in seconds.
+const LAG_S: u64 = 5;
+/// Minimum age of the primary's GTID set that a replica must have received, in milliseconds. It exceeds the probe interval.
+const MARK_AGE_MS: u64 = 1500;
+/// Errors of a receiver whose source cannot send what it needs.
+const FATAL_FROM_SOURCE: [u32; 2] = [1236, 13114];
+
+/// Recent GTID sets of the primary. `Seconds_Behind_Source` alone is 0 while a receiver is far behind.
+#[derive(Debug, Default)]
+pub(super) struct Marks(VecDeque<(Mono, GtidSet)>);
+
+impl Marks {
+    /// Notes the primary's current set, and returns an earlier one.
+    fn advance(&mut self, primary: &Observation) -> GtidSet {
+        self.0.retain(|(_, set)| primary.executed.contains(set));
+        if self.0.back().is_none_or(|(at, _)| primary.at.since_ms(*at) >= MARK_AGE_MS) {
+            self.0.push_back((primary.at, primary.executed.clone()));
+        }
+        if self.0.len() > 2 {
+            self.0.pop_front();
+        }
+        self.0.front().filter(|_| self.0.len() == 2).map(|(_, set)| set.clone()).unwrap_or_default()
+    }
+}
+
+/// The engine's state at one moment.
+pub(super) struct EngineView {
+    pub(super) state: Arc<ClusterState>,
+    mark: GtidSet,
+}
+
+impl EngineView {
+    pub(super) fn new(state: Arc<ClusterState>, marks: &mut Marks) -> Self {
+        let view = Self { state, mark: GtidSet::default() };
+        Self { mark: view.primary().map(|(_, seen)| marks.advance(seen)).unwrap_or_default(), ..view }
+    }
+
+    /// Returns the primary, if it responds.
+    pub(super) fn primary(&self) -> Option<(&ServerAddr, &Observation)> {
+        let addr = self.state.snapshot.primary.as_ref()?;
+        Some((addr, self.state.snapshot.servers.get(addr)?.answering()?))
+    }
+
+    pub(super) fn is_recovering(&self) -> bool {
+        self.state.history.unfinished.is_some()
+            || self.state.view.as_ref().is_some_and(|view| view.recovering.is_some())
+    }
+
+    /// Returns the cluster as a whole. The servers in `terminating` are about to shut down.
+    pub(super) fn engine(&self, terminating: &BTreeSet<&ServerAddr>, quarantined: &[QuarantineStatus]) -> Engine {
+        let servers = self.state.snapshot.servers.iter().filter(|(addr, _)| !terminating.contains(addr));
+        let responding: Vec<_> = servers.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
+        let primary = self.primary().map(|(_, seen)| Primary {
+            version: seen.identity.version,
+            writable: seen.settings.writable(),
+            wait_count: seen
+                .semi_sync
+                .source
+                .as_ref()
+                .filter(|source| source.enabled)
+                .map_or(0, |it| it.wait_count as usize),
+            acking: responding.iter().filter(|(_, seen)| self.sends_acks(seen)).count(),
+        });
+        let usable = |(addr, seen): &&(&ServerAddr, &Observation)| {
+            let whole = self.channel(seen).is_some_and(|channel| !channel.filtered) && !seen.is_multi_source();
+            whole
+                && self.is_caught_up(seen)
+                && !self.is_quarantined(addr)
+                && self.state.policy.exclusion_reason(addr).is_none()
+        };
+        let donors = responding.iter().filter(usable).copied().chain(self.primary());
+        let running =
+            |entry: &QuarantineStatus| entry.rebuild.as_ref().is_some_and(|it| it.state == RebuildState::Running);
+        Engine {
+            primary,
+            recovering: self.is_recovering(),
+            rebuilding: quarantined.iter().any(running),
+            donors: donors.map(|(addr, seen)| (addr.clone(), seen.identity.version)).collect(),
+        }
+    }
+
+    /// Returns the server of the instance that has this `server_id` and whose pod is at `addr`.
+    pub(super) fn server(
+        &self,
+        server_id: u32,
+        addr: Option<&ServerAddr>,
+        quarantined: &[QuarantineStatus],
+    ) -> Option<Server> {
+        let (snapshot, policy) = (&self.state.snapshot, &self.state.policy);
+        // The engine knows a primary by its old address until its new pod responds.
+        let last_primary = snapshot.primary.as_ref().and_then(|addr| snapshot.last(addr));
+        let primary = last_primary
+            .map_or(addr.is_some() && addr == snapshot.primary.as_ref(), |seen| seen.identity.server_id == server_id);
+        let Some((addr, state)) =
+            addr.filter(|addr| policy.is_instance(addr)).and_then(|addr| snapshot.servers.get_key_value(addr))
+        else {
+            return primary.then(|| Server { primary, ..Server::default() });
+        };
+        let seen = state.answering().filter(|seen| seen.identity.server_id == server_id);
+        let facts = candidate::facts_of(addr, seen, policy);
+        let rule = seen.map(|seen| candidate::rule_of(addr, seen, policy)).or(facts.promotion);
+        Some(Server {
+            primary,
+            responds: seen.is_some(),
+            caught_up: seen.is_some_and(|seen| self.is_caught_up(seen)),
+            acks: seen.is_some_and(|seen| self.sends_acks(seen)),
+            listed: policy.semi_sync.is_some() && snapshot.ledger.ackers().contains(addr),
+            promotable: rule != Some(PromotionRule::MustNot),
+            redundant: seen.is_some_and(|seen| self.is_redundant(state, seen)),
+            errant: self.errant(addr, quarantined),
+            replication_error: seen.filter(|_| !primary).and_then(|seen| self.replication_error(seen)),
+            maintenance: policy.maintenance.contains(addr),
+            zone: facts.zone,
+        })
+    }
+
+    /// Returns a replica's channel if it is connected to the primary.
+    fn channel<'a>(&self, seen: &'a Observation) -> Option<&'a Channel> {
+        let snapshot = &self.state.snapshot;
+        let direct =
+            |channel: &&Channel| snapshot.primary.is_some() && snapshot.source_of(channel) == snapshot.primary.as_ref();
+        seen.channels.first().filter(direct).filter(|channel| channel.receiver == Receiver::Running)
+    }
+
+    fn sends_acks(&self, seen: &Observation) -> bool {
+        seen.semi_sync.replica_active && self.channel(seen).is_some()
+    }
+
+    fn is_caught_up(&self, seen: &Observation) -> bool {
+        let applies =
+            |channel: &Channel| channel.applier_running && channel.seconds_behind.is_some_and(|lag| lag <= LAG_S);
+        self.channel(seen).is_some_and(applies) && seen.total().contains(&self.mark)
+    }
+
+    fn is_redundant(&self, state: &ServerState, seen: &Observation) -> bool {
+        // A replica can receive the primary's own transactions before the primary shows them.
+        let covered = |(_, primary): (_, &Observation)| {
+            primary.not_originated(&seen.total().subtract(&primary.executed)).is_empty()
+        };
+        seen.settings.super_read_only && state.errant_since.is_some() && self.primary().is_some_and(covered)
+    }
+
+    fn is_quarantined(&self, addr: &ServerAddr) -> bool {
+        self.state.view.iter().flat_map(|view| &view.quarantined).any(|entry| entry.server == *addr)
+    }
+
+    fn errant(&self, addr: &ServerAddr, quarantined: &[QuarantineStatus]) -> Option<Errant> {
+        let entry = quarantined.iter().find(|entry| entry.address == addr.to_string());
+        let unconfirmed =
+            entry.is_none_or(|it| it.acknowledged == AcknowledgedStatus::Impossible && it.record.is_some());
+        match entry.and_then(|entry| entry.rebuild.as_ref()) {
+            Some(rebuild) if rebuild.state == RebuildState::Running => Some(Errant::Rebuilding),
+            Some(rebuild) if rebuild.began.is_some() => Some(Errant::Kept),
+            _ if !self.is_quarantined(addr) => None,
+            _ if unconfirmed && self.state.policy.failover.rebuild => Some(Errant::Rebuildable),
+            _ => Some(Errant::Kept),
+        }
+    }
+
+    fn replication_error(&self, seen: &Observation) -> Option<String> {
+        let channel = seen.channels.first();
+        let applier = channel.filter(|it| !it.applier_running).and_then(|channel| channel.applier_error.as_ref());
+        let receiver = channel.filter(|it| it.receiver == Receiver::Stopped).and_then(|it| it.receiver_error.as_ref());
+        let purged =
+            self.channel(seen).is_none() && self.primary().is_some_and(|(_, it)| !seen.total().contains(&it.purged));
+        match (applier, receiver.filter(|error| FATAL_FROM_SOURCE.contains(&error.code))) {
+            (Some(error), _) => {
+                Some(format!("the applier thread stopped with error {}; see SHOW REPLICA STATUS", error.code))
+            }
+            _ if purged => Some("the replica needs binary logs that the primary has purged".to_owned()),
+            (_, Some(error)) => {
+                Some(format!("the receiver thread stopped with error {}; see SHOW REPLICA STATUS", error.code))
+            }
+            (None, None) => None,
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Builds the claims, the headless Service and the PodDisruptionBudget of a cluster. Performs no IO.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::{
+        core::v1::{
+            PersistentVolumeClaim, PersistentVolumeClaimSpec, Service, ServicePort, ServiceSpec,
+            VolumeResourceRequirements,
+        },
+        policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
+    },
+    apimachinery::pkg::{
+        api::resource::Quantity as KubernetesQuantity,
+        apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
+        util::intstr::IntOrString,
+    },
+};
+
+use super::spec::Cluster;
+use crate::{
+    api::{
+        LABEL_CLUSTER,
+        mysql_cluster::instances::{WhenDeleted, names},
+        quantity::Quantity,
+    },
+    k8s::apply::owned_by,
+};
+
+/// Annotation on a claim: the MySQL version of its data, or [`NO_DATA`].
+pub(super) const ANNOTATION_DATA: &str = "mysql.baton.dev/data";
+/// Value of [`ANNOTATION_DATA`] for a volume that no client has written to.
+pub(super) const NO_DATA: &str = "none";
+/// Annotation on the claim of a removed instance: why it was kept. Baton never starts a server on such a claim.
+pub(super) const ANNOTATION_RETAINED: &str = "mysql.baton.dev/retained";
+/// Annotation on a claim whose StorageClass was named in the spec.
+pub(super) const ANNOTATION_CLASS: &str = "mysql.baton.dev/storage-class";
+const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+
+/// Returns the labels of all objects that belong to a cluster's instances.
+pub(super) fn labels(cluster: &str) -> BTreeMap<String, String> {
+    let all = [(LABEL_CLUSTER, cluster), (LABEL_MANAGED_BY, "baton"), ("app.kubernetes.io/name", "mysql")];
+    all.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
+}
+
+/// Checks whether an object has the labels that Baton gives to the objects of this cluster.
+pub(super) fn belongs_to(metadata: &ObjectMeta, cluster: &str) -> bool {
+    let has =
+        |key: &str, value: &str| metadata.labels.as_ref().and_then(|all| all.get(key)).is_some_and(|it| it == value);
+    has(LABEL_CLUSTER, cluster) && has(LABEL_MANAGED_BY, "baton")
+}
+
+/// Returns the metadata of an object that is deleted with the cluster.
+pub(super) fn metadata(cluster: &Cluster, name: &str) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        namespace: Some(cluster.key.namespace.clone()),
+        labels: Some(labels(&cluster.key.name)),
+        owner_references: Some(vec![owned_by(&cluster.key, &cluster.uid)]),
+        ..ObjectMeta::default()
+    }
+}
+
+/// Returns the owners of a claim or a Secret: those in `present`, with the cluster only if its data is deleted with it.
+pub(super) fn data_owners(cluster: &Cluster, present: &[OwnerReference]) -> Vec<OwnerReference> {
+    let ours = owned_by(&cluster.key, &cluster.uid);
+    let others = present.iter().filter(|owner| owner.kind != ours.kind || owner.name != ours.name).cloned();
+    let others: Vec<_> = others.collect();
+    others.into_iter().chain((cluster.spec.storage.when_deleted == WhenDeleted::Delete).then_some(ours)).collect()
+}
+
+pub(super) fn claim(cluster: &Cluster, number: u32, bytes: u64) -> PersistentVolumeClaim {
+    let (name, class) = (cluster.instance_name(number), cluster.spec.storage.class_name.clone());
+    let mut metadata = metadata(cluster, &name);
+    metadata.labels.get_or_insert_default().insert(names::LABEL_INSTANCE.to_owned(), name);
+    let annotations = metadata.annotations.get_or_insert_default();
+    annotations.insert(ANNOTATION_DATA.to_owned(), NO_DATA.to_owned());
+    annotations.extend(class.clone().map(|class| (ANNOTATION_CLASS.to_owned(), class)));
+    metadata.owner_references = Some(data_owners(cluster, &[]));
+    let requests = [("storage".to_owned(), KubernetesQuantity(Quantity::of_bytes(bytes).0))].into();
+    let spec = PersistentVolumeClaimSpec {
+        access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
+        resources: Some(VolumeResourceRequirements { requests: Some(requests), limits: None }),
+        storage_class_name: class,
+        ..PersistentVolumeClaimSpec::default()
+    };
+    PersistentVolumeClaim { metadata, spec: Some(spec), status: None }
+}
+
+/// Builds the headless Service that gives each pod a DNS name.
+pub(super) fn instances_service(cluster: &Cluster) -> Service {
+    let port = ServicePort { name: Some("mysql".to_owned()), port: cluster.port().into(), ..ServicePort::default() };
+    let spec = ServiceSpec {
+        cluster_ip: Some("None".to_owned()),
+        publish_not_ready_addresses: Some(true),
+        selector: Some(labels(&cluster.key.name)),
+        ports: Some(vec![port]),
+        ..ServiceSpec::default()
+    };
+    Service {
+        metadata: metadata(cluster, &names::instances_service(&cluster.key.name)),
+        spec: Some(spec),
+        status: None,
+    }
+}
+
+/// Builds the budget that lets one instance be evicted at a time.
+pub(super) fn disruption_budget(cluster: &Cluster, selector: Option<LabelSelector>) -> PodDisruptionBudget {
+    let available = i32::try_from(cluster.spec.count.saturating_sub(1)).unwrap_or_default();
+    let spec = PodDisruptionBudgetSpec {
+        min_available: Some(IntOrString::Int(available)),
+        selector,
+        ..PodDisruptionBudgetSpec::default()
+    };
+    PodDisruptionBudget { metadata: metadata(cluster, &cluster.key.name), spec: Some(spec), status: None }
+}

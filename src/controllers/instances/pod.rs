@@ -1,0 +1,321 @@
+//! Builds the pod of an instance, and the pod that checks a revision. Performs no IO.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{
+        Affinity, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction,
+        LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm,
+        PodAntiAffinity, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SecurityContext,
+        Volume, WeightedPodAffinityTerm,
+    },
+    apimachinery::pkg::{
+        api::resource::Quantity as KubernetesQuantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString,
+    },
+};
+use serde_json::json;
+
+use super::{InstanceSettings, members, objects, spec::Cluster};
+use crate::{
+    api::{
+        LABEL_CLUSTER, LABEL_ON_DELETION,
+        mysql_cluster::instances::{Resources, names, status::RevisionStatus},
+        quantity::Quantity,
+    },
+    core::instances::protocol,
+    k8s::jobs::pod::{mount, restricted_container_context, restricted_pod_context, secret_volume, text},
+};
+
+/// Annotation on a pod: the `podHash` of the revision that it was created from.
+pub(super) const ANNOTATION_POD_HASH: &str = "mysql.baton.dev/pod-hash";
+/// Label on a pod that checks a revision: the name of that revision.
+pub(super) const LABEL_CHECK: &str = "mysql.baton.dev/check";
+/// User and group of `mysql` in the official image.
+const USER: i64 = 999;
+/// Time for a switchover and a clean shutdown, in seconds.
+const GRACE_S: i64 = 300;
+const PROGRAM_FOLDER: &str = "/baton";
+
+/// The inputs of a pod.
+pub(super) struct PodBuilder<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) settings: &'a InstanceSettings,
+    pub(super) template: Option<&'a PodTemplateSpec>,
+    pub(super) revision: &'a RevisionStatus,
+}
+
+impl PodBuilder<'_> {
+    /// Builds the pod of an instance. It has no liveness or startup probe, because crash recovery, a clone and an
+    /// upgrade take as long as they take.
+    pub(super) fn instance(&self, number: u32) -> Pod {
+        let (name, cluster) = (self.cluster.instance_name(number), &self.cluster.key.name);
+        let mut metadata = self.metadata(objects::metadata(self.cluster, &name));
+        let labels = metadata.labels.get_or_insert_default();
+        labels.insert(names::LABEL_INSTANCE.to_owned(), name.clone());
+        labels.entry(LABEL_ON_DELETION.to_owned()).or_insert_with(|| "SwitchOver".to_owned());
+        let annotations = metadata.annotations.get_or_insert_default();
+        annotations.insert(ANNOTATION_POD_HASH.to_owned(), self.revision.pod_hash.clone());
+        annotations.insert("kubectl.kubernetes.io/default-container".to_owned(), names::CONTAINER.to_owned());
+
+        let mut spec = self.spec(self.server(number));
+        let claim = PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None };
+        spec.volumes.get_or_insert_default().extend([
+            Volume { name: "data".to_owned(), persistent_volume_claim: Some(claim), ..Volume::default() },
+            secret_volume("server-tls", &names::server_secret(cluster)),
+            secret_volume("manager-tls", &names::manager_secret(cluster)),
+        ]);
+        spec.hostname = Some(name);
+        spec.subdomain = Some(names::instances_service(cluster));
+        spec.restart_policy = Some("Always".to_owned());
+        // The API server fills in 30 s in a PodTemplate, which is too short for a switchover and a clean shutdown.
+        spec.termination_grace_period_seconds = spec.termination_grace_period_seconds.max(Some(GRACE_S));
+        spec.affinity.get_or_insert_with(Affinity::default).pod_anti_affinity.get_or_insert_with(|| self.spread());
+        Pod { metadata, spec: Some(spec), status: None }
+    }
+
+    /// Builds the pod that checks the revision's image and options, and exits. It has no sidecars and no data.
+    pub(super) fn check(&self) -> Pod {
+        let mut metadata = objects::metadata(self.cluster, &check_name(self.cluster, self.revision));
+        let labels = [(LABEL_CLUSTER, &self.cluster.key.name), (LABEL_CHECK, &self.revision.name)];
+        metadata.labels = Some(labels.map(|(key, value)| (key.to_owned(), value.clone())).into());
+        let mut mysql = self.mysql("check");
+        mysql.resources = Some(small_resources());
+        let mut spec = self.spec(mysql);
+        spec.containers.truncate(1);
+        spec.init_containers.get_or_insert_default().truncate(1);
+        (spec.affinity, spec.topology_spread_constraints) = (None, None);
+        spec.restart_policy = Some("Never".to_owned());
+        spec.termination_grace_period_seconds = Some(1);
+        Pod { metadata, spec: Some(spec), status: None }
+    }
+
+    /// Adds the template's labels and annotations. Baton's own take precedence.
+    fn metadata(&self, own: ObjectMeta) -> ObjectMeta {
+        let template = self.template.and_then(|template| template.metadata.clone()).unwrap_or_default();
+        let labels = template.labels.into_iter().flatten().chain(own.labels.clone().into_iter().flatten());
+        ObjectMeta { labels: Some(labels.collect()), annotations: template.annotations, ..own }
+    }
+
+    fn template_spec(&self) -> Option<&PodSpec> {
+        self.template?.spec.as_ref()
+    }
+
+    /// Returns the template's pod spec with the `mysql` container and the init container first.
+    fn spec(&self, mysql: Container) -> PodSpec {
+        let mut spec = self.template_spec().cloned().unwrap_or_default();
+        spec.containers.retain(|container| container.name != names::CONTAINER);
+        spec.containers.insert(0, mysql);
+        spec.init_containers.get_or_insert_default().insert(0, self.installer());
+        let scratch = |name: &str| Volume {
+            name: name.to_owned(),
+            empty_dir: Some(EmptyDirVolumeSource::default()),
+            ..Volume::default()
+        };
+        spec.volumes.get_or_insert_default().extend(["baton", "run", "tmp"].map(scratch));
+        let secrets = self.settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
+        spec.image_pull_secrets.get_or_insert_default().extend(secrets);
+        spec.automount_service_account_token.get_or_insert(false);
+        spec.enable_service_links.get_or_insert(false);
+        // The API server fills in an empty security context in a PodTemplate.
+        let given = spec.security_context.take().filter(|context| *context != PodSecurityContext::default());
+        spec.security_context = given.or_else(|| Some(self.security_context()));
+        spec
+    }
+
+    fn security_context(&self) -> PodSecurityContext {
+        let user = Some(USER).filter(|_| !self.settings.platform_user);
+        PodSecurityContext {
+            run_as_user: user,
+            run_as_group: user,
+            fs_group: user,
+            fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+            ..restricted_pod_context()
+        }
+    }
+
+    /// Prefers a zone and a node that no other instance runs in.
+    fn spread(&self) -> PodAntiAffinity {
+        let term = |key: &str| WeightedPodAffinityTerm {
+            weight: 100,
+            pod_affinity_term: PodAffinityTerm {
+                label_selector: members::selector(&self.cluster.object),
+                topology_key: key.to_owned(),
+                ..PodAffinityTerm::default()
+            },
+        };
+        let terms = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(term);
+        PodAntiAffinity {
+            preferred_during_scheduling_ignored_during_execution: Some(terms.into()),
+            ..PodAntiAffinity::default()
+        }
+    }
+
+    /// Builds the init container that copies the instance manager from the operator's image.
+    fn installer(&self) -> Container {
+        // With the limits of the main container, the pod keeps its QoS class and needs no additional quota.
+        let limited = !self.revision.resources.limits.is_empty();
+        Container {
+            name: "install-manager".to_owned(),
+            image: Some(self.settings.image.clone()),
+            image_pull_policy: self.settings.pull_policy.clone(),
+            args: Some(["instance", "install", PROGRAM_FOLDER].map(str::to_owned).into()),
+            resources: Some(if limited { resources(&self.revision.resources) } else { small_resources() }),
+            security_context: Some(container_context()),
+            volume_mounts: Some(vec![mount("baton", PROGRAM_FOLDER, true)]),
+            termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+            ..Container::default()
+        }
+    }
+
+    /// Builds the container that runs `baton instance COMMAND` in the MySQL image. It takes the pull policy, variables,
+    /// mounts and security context of the template's container with the same name.
+    fn mysql(&self, command: &str) -> Container {
+        let containers = self.template_spec().into_iter().flat_map(|spec| &spec.containers);
+        let given =
+            containers.into_iter().find(|container| container.name == names::CONTAINER).cloned().unwrap_or_default();
+        // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
+        let config = text("BATON_MYSQL_CONFIG", json!(self.revision.config).to_string().replace('$', "$$"));
+        let mounts =
+            [mount("baton", PROGRAM_FOLDER, false), mount("run", "/run/baton", true), mount("tmp", "/tmp", true)];
+        Container {
+            name: names::CONTAINER.to_owned(),
+            image: Some(self.revision.image.clone()),
+            image_pull_policy: given.image_pull_policy,
+            command: Some(manager_command().into_iter().chain(["instance", command]).map(str::to_owned).collect()),
+            env: Some(given.env.into_iter().flatten().chain([config]).collect()),
+            env_from: given.env_from,
+            volume_mounts: Some(given.volume_mounts.into_iter().flatten().chain(mounts).collect()),
+            security_context: given.security_context.or_else(|| Some(container_context())),
+            termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+            ..Container::default()
+        }
+    }
+
+    fn server(&self, number: u32) -> Container {
+        let mut container = self.mysql("run");
+        let field = ObjectFieldSelector { field_path: "status.podIP".to_owned(), api_version: None };
+        let source = EnvVarSource { field_ref: Some(field), ..EnvVarSource::default() };
+        container.env.get_or_insert_default().extend([
+            text("BATON_SERVER_ID", self.cluster.server_id(number).to_string()),
+            text("BATON_MYSQL_PORT", self.cluster.port().to_string()),
+            EnvVar { name: "POD_IP".to_owned(), value: None, value_from: Some(source) },
+        ]);
+        container.volume_mounts.get_or_insert_default().extend([
+            mount("data", "/var/lib/mysql", true),
+            mount("server-tls", "/etc/baton/server-tls", false),
+            mount("manager-tls", "/etc/baton/manager-tls", false),
+        ]);
+        let port = |(name, port): (&str, u16)| ContainerPort {
+            name: Some(name.to_owned()),
+            container_port: port.into(),
+            ..ContainerPort::default()
+        };
+        let ports = [
+            ("mysql", self.cluster.port()),
+            ("manager", protocol::CONTROL_PORT),
+            ("readiness", protocol::READINESS_PORT),
+        ];
+        let get = HTTPGetAction {
+            path: Some(protocol::READY.to_owned()),
+            port: IntOrString::String("readiness".to_owned()),
+            ..HTTPGetAction::default()
+        };
+        let probe = Probe {
+            http_get: Some(get),
+            period_seconds: Some(3),
+            timeout_seconds: Some(3),
+            failure_threshold: Some(2),
+            ..Probe::default()
+        };
+        Container {
+            ports: Some(ports.map(port).into()),
+            readiness_probe: Some(probe),
+            resources: Some(resources(&self.revision.resources)),
+            ..container
+        }
+    }
+}
+
+pub(super) fn check_name(cluster: &Cluster, revision: &RevisionStatus) -> String {
+    format!("{}-check-{}", cluster.key.name, &revision.name[..revision.name.len().min(8)])
+}
+
+/// Returns the command of the copied program. A dynamically linked one brings its own loader and libraries, because the
+/// MySQL image may have others.
+fn manager_command() -> Vec<&'static str> {
+    match cfg!(target_feature = "crt-static") {
+        true => vec!["/baton/baton"],
+        false => vec!["/baton/ld.so", "--library-path", "/baton/lib", "/baton/baton"],
+    }
+}
+
+fn container_context() -> SecurityContext {
+    SecurityContext { read_only_root_filesystem: Some(true), ..restricted_container_context() }
+}
+
+fn resources(given: &Resources) -> ResourceRequirements {
+    let convert = |all: &BTreeMap<String, Quantity>| {
+        Some(all.iter().map(|(name, amount)| (name.clone(), KubernetesQuantity(amount.0.clone()))).collect())
+    };
+    ResourceRequirements { requests: convert(&given.requests), limits: convert(&given.limits), claims: None }
+}
+
+/// Returns the resources of a short-lived container. It has limits, because a quota can require them.
+fn small_resources() -> ResourceRequirements {
+    let amounts = |cpu: &str, memory: &str| {
+        [("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())))
+    };
+    resources(&Resources { requests: amounts("50m", "64Mi").into(), limits: amounts("1", "512Mi").into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::{super::spec::tests::cluster, *};
+
+    fn pods(template: Option<Value>) -> [Value; 2] {
+        let cluster = cluster(&json!({ "config": { "init_connect": "SET @a = '$(POD_IP)'" } }));
+        let template: Option<PodTemplateSpec> = template.map(|template| serde_json::from_value(template).unwrap());
+        let settings = InstanceSettings {
+            image: "baton".into(),
+            pull_policy: None,
+            pull_secrets: Vec::new(),
+            platform_user: false,
+        };
+        let revision = cluster.target(template.as_ref()).unwrap();
+        let builder =
+            PodBuilder { cluster: &cluster, settings: &settings, template: template.as_ref(), revision: &revision };
+        [json!(builder.instance(2)), json!(builder.check())]
+    }
+
+    #[test]
+    fn no_probe_can_kill_a_server() {
+        let probe = json!({ "exec": { "command": ["false"] } });
+        let mysql = json!({ "name": "mysql", "image": "unused", "livenessProbe": probe, "startupProbe": probe });
+        let [pod, _] = pods(Some(json!({ "spec": { "containers": [mysql], "securityContext": {} } })));
+        let container = &pod["spec"]["containers"][0];
+        assert!(container["livenessProbe"].is_null() && container["startupProbe"].is_null());
+        assert_eq!(
+            (&container["image"], &pod["spec"]["securityContext"]["runAsUser"]),
+            (&json!("mysql:8.4"), &json!(999))
+        );
+        assert!(container["env"][0]["value"].as_str().unwrap().contains("$$(POD_IP)"));
+    }
+
+    #[test]
+    fn template_adds_sidecars_and_labels_to_instances_only() {
+        let metadata = json!({ "labels": { "team": "shop", LABEL_CLUSTER: "other" } });
+        let spec = json!({ "containers": [{ "name": "exporter" }], "nodeSelector": { "disk": "ssd" } });
+        let [pod, check] = pods(Some(json!({ "metadata": metadata, "spec": spec })));
+        assert_eq!(
+            (&pod["metadata"]["labels"]["team"], &pod["metadata"]["labels"][LABEL_CLUSTER]),
+            (&json!("shop"), &json!("shop"))
+        );
+        assert_eq!(pod["spec"]["containers"][1]["name"], "exporter");
+        assert_eq!(
+            (check["spec"]["containers"].as_array().unwrap().len(), &check["spec"]["nodeSelector"]["disk"]),
+            (1, &json!("ssd"))
+        );
+    }
+}

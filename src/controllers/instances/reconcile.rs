@@ -1,0 +1,336 @@
+//! One reconciliation of a cluster's instances.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use jiff::Timestamp;
+use kube::{
+    Api,
+    api::PostParams,
+    core::{ObjectMeta, TypeMeta},
+};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    InstanceSettings,
+    engine_view::{EngineView, Marks},
+    observe,
+    spec::Cluster,
+    state::{self, Sources},
+    status::{self, Rendering},
+    steps::{Executor, Failure},
+    support::Support,
+    upkeep,
+};
+use crate::{
+    api::{FIELD_MANAGER, MysqlCluster, MysqlClusterStatus, mysql_cluster::instances::names},
+    controllers::{
+        failover::records::stored::{StoredCluster, clusters},
+        shared::Shared,
+    },
+    core::{
+        instances::{
+            cause::{Cause, Problem},
+            plan::{Plan, plan},
+            protocol::Phase,
+            state::State,
+        },
+        model::id::ClusterKey,
+    },
+    k8s::deadline::call,
+    telemetry::event::{
+        Event,
+        instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved},
+    },
+};
+
+/// Time to the next reconciliation while work is in progress.
+const BUSY: Duration = Duration::from_millis(500);
+/// The same while a problem blocks the work.
+const BLOCKED: Duration = Duration::from_secs(3);
+/// The same while there is nothing to do. Changes of the cluster and of its pods trigger one at once.
+const IDLE: Duration = Duration::from_secs(10);
+/// Time for which the status is not written after the primary was lost or a recovery began. The recovery writes the same
+/// object by compare-and-swap, and a conflict would delay it.
+const RECOVERY_HOLD: Duration = Duration::from_secs(2);
+/// Time after which failures that should have passed are reported in the status.
+const TRANSIENT_LIMIT: Duration = Duration::from_secs(30);
+
+/// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
+pub(super) struct InstanceController {
+    shared: Shared,
+    settings: Option<InstanceSettings>,
+    key: ClusterKey,
+    support: Option<Support>,
+    marks: Marks,
+    /// UIDs of the claims that cannot be expanded.
+    fixed_size: BTreeSet<String>,
+    /// The failure of the last steps, which the next status reports.
+    failure: Option<Problem>,
+    failing_since: Option<Instant>,
+    /// Time since which the primary is lost or a recovery runs.
+    disturbed_since: Option<Instant>,
+    purged_at: Instant,
+}
+
+impl Drop for InstanceController {
+    fn drop(&mut self) {
+        InstancesForgotten { cluster: &self.key }.emit(&self.shared.metrics);
+    }
+}
+
+impl InstanceController {
+    pub(super) fn new(shared: Shared, settings: Option<InstanceSettings>, key: ClusterKey) -> Self {
+        let (marks, fixed_size, failure, failing_since, disturbed_since) = Default::default();
+        Self {
+            shared,
+            settings,
+            key,
+            support: None,
+            marks,
+            fixed_size,
+            failure,
+            failing_since,
+            disturbed_since,
+            purged_at: Instant::now(),
+        }
+    }
+
+    /// Reconciles the cluster, and returns the time until the next reconciliation.
+    pub(super) async fn reconcile(&mut self) -> Duration {
+        match Box::pin(self.try_reconcile()).await {
+            Ok(pause) => {
+                self.failing_since = None;
+                pause
+            }
+            Err(Failure::Lasting(problem)) => {
+                let known = self.failure.replace(problem.clone()) == Some(problem);
+                if known { BLOCKED } else { BUSY }
+            }
+            Err(Failure::Transient(error)) => {
+                tracing::debug!(cluster = %self.key, error, "failed to reconcile the instances; retrying");
+                if self.failing_since.get_or_insert_with(Instant::now).elapsed() < TRANSIENT_LIMIT {
+                    return BUSY;
+                }
+                tracing::warn!(cluster = %self.key, error, "the reconciliation of the instances keeps failing");
+                self.failure = Some(Problem::new(Cause::RequestRejected, error));
+                IDLE
+            }
+        }
+    }
+
+    async fn try_reconcile(&mut self) -> Result<Duration, Failure> {
+        let api: Api<MysqlCluster> = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
+        let object = call("read the MysqlCluster", api.get_opt(&self.key.name)).await?;
+        let Some(object) = object.filter(|object| object.metadata.deletion_timestamp.is_none()) else {
+            return Ok(IDLE);
+        };
+        if object.spec.instances.is_none() {
+            return self.forget(object).await.map(|()| IDLE);
+        }
+        let Some(mut cluster) = Cluster::new(object) else { return Ok(IDLE) };
+        let prepared = match self.settings.clone() {
+            Some(settings) => self.support(&cluster).await.map(|support| (settings, support)),
+            None => {
+                let message = "the operator may not run servers; upgrade the Helm chart with instances.enabled=true";
+                Err(Problem::new(Cause::InstancesDisabled, message).into())
+            }
+        };
+        let (settings, mut support) = match prepared {
+            Err(Failure::Lasting(problem)) => {
+                let blocked = status::blocked(&cluster, &problem, Timestamp::now());
+                return self.write_status(&mut cluster, blocked).await.map(|()| IDLE);
+            }
+            other => other?,
+        };
+        let result = Box::pin(self.run(cluster, &settings, &mut support)).await;
+        self.support = Some(support);
+        result
+    }
+
+    async fn support(&mut self, cluster: &Cluster) -> Result<Support, Failure> {
+        match self.support.take().filter(|support| support.is_current(cluster)) {
+            Some(support) => Ok(support),
+            None => Box::pin(Support::ensure(&self.shared.low_priority_client, cluster)).await,
+        }
+    }
+
+    async fn run(
+        &mut self,
+        mut cluster: Cluster,
+        settings: &InstanceSettings,
+        support: &mut Support,
+    ) -> Result<Duration, Failure> {
+        let (shared, now) = (self.shared.clone(), Timestamp::now());
+        let client = &shared.low_priority_client;
+        let (observed, template) =
+            tokio::try_join!(Box::pin(observe::read(client, &cluster)), Box::pin(observe::template(client, &cluster)))?;
+        let reports = state::reports(&support.managers, &observed).await;
+        // The engine is read last, because a manager that does not respond delays its report.
+        let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
+        let target = template.as_ref().map_err(Problem::clone).and_then(|template| cluster.target(template.as_ref()));
+        let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
+        let state = Sources {
+            cluster: &cluster,
+            target: &target,
+            observed: &observed,
+            reports: &reports,
+            view,
+            switchovers,
+            fixed_size,
+            now,
+        }
+        .state();
+        let plan = self.plan(&cluster, &state, support);
+        if self.holds_back(view) {
+            return Ok(BUSY);
+        }
+        let target = target.as_ref().ok();
+        let status =
+            Rendering { cluster: &cluster, observed: &observed, state: &state, plan: &plan, target, now }.status();
+        self.write_status(&mut cluster, status).await?;
+        self.measure(&cluster, &state, support);
+
+        let mut accounts = support.accounts.clone();
+        let (cluster, managers) = (&cluster, &support.managers);
+        let executor = Executor {
+            shared: &shared,
+            settings,
+            cluster,
+            observed: &observed,
+            state: &state,
+            resources: &resources,
+            template: &template,
+            target,
+            managers,
+            accounts: support.accounts.as_ref(),
+        };
+        let executed = Box::pin(self.execute(&executor, &plan)).await;
+        if !state.spec.paused && !view.is_some_and(EngineView::is_recovering) {
+            if let Some(view) = view {
+                upkeep::purge(&executor, view, &mut self.purged_at).await?;
+            }
+            if let Some(accounts) = &mut accounts {
+                Box::pin(upkeep::accounts(&executor, view, accounts)).await?;
+            }
+        }
+        support.accounts = accounts;
+        executed?;
+        let recovered = self.failure.take().is_some();
+        Ok(if recovered { BUSY } else { pause(&state, &plan) })
+    }
+
+    /// Returns the planner's plan, with the problems and the progress that the planner does not know.
+    fn plan(&self, cluster: &Cluster, state: &State, support: &Support) -> Plan {
+        let mut plan = plan(state);
+        let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());
+        plan.problem = first.or(plan.problem);
+        let accounts = support.accounts.as_ref().zip(upkeep::writable(state));
+        if accounts.is_some_and(|(accounts, (_, report))| !accounts.is_settled(report)) {
+            plan.progress.get_or_insert_with(|| "rotating passwords".to_owned());
+        }
+        plan
+    }
+
+    /// Executes all steps, so that one failure does not hold up the other instances, and returns the first failure.
+    async fn execute(&mut self, executor: &Executor<'_>, plan: &Plan) -> Result<(), Failure> {
+        let (mut result, mut failed) = (Ok(()), BTreeSet::new());
+        for step in &plan.steps {
+            // The later steps of an instance depend on its earlier ones.
+            if !failed.contains(&step.instance())
+                && let Err(failure) = Box::pin(executor.execute(step, &mut self.fixed_size)).await
+            {
+                failed.insert(step.instance());
+                result = result.and(Err(failure));
+            }
+        }
+        result.and(Box::pin(executor.clean_up()).await)
+    }
+
+    async fn engine_view(&mut self) -> Result<Option<EngineView>, Failure> {
+        let Some(handle) = self.shared.registry.handle(&self.key) else { return Ok(None) };
+        let state = handle.query().await.filter(|state| state.view.is_some());
+        let state =
+            state.ok_or_else(|| Failure::Transient("the cluster's task has not probed the servers".to_owned()))?;
+        Ok(Some(EngineView::new(state, &mut self.marks)))
+    }
+
+    /// Checks whether a failover may be starting or running, which nothing here may delay.
+    fn holds_back(&mut self, view: Option<&EngineView>) -> bool {
+        let disturbed = view.is_some_and(|view| view.is_recovering() || view.primary().is_none());
+        self.disturbed_since = disturbed.then(|| self.disturbed_since.unwrap_or_else(Instant::now));
+        self.disturbed_since.is_some_and(|since| since.elapsed() < RECOVERY_HOLD)
+    }
+
+    /// Writes the status by compare-and-swap if it differs, and reports a new problem.
+    async fn write_status(&self, cluster: &mut Cluster, status: MysqlClusterStatus) -> Result<(), Failure> {
+        let rollout = status.rollout.clone().unwrap_or_default();
+        if status != cluster.status {
+            self.replace_status(&cluster.object.metadata, &status).await?;
+        }
+        let before = cluster.rollout.problem.as_ref().map(|problem| &problem.reason);
+        if let Some(problem) = rollout.problem.as_ref().filter(|problem| Some(&problem.reason) != before) {
+            let event = InstancesBlocked { cluster: &self.key, reason: &problem.reason, message: &problem.message };
+            event.emit(&self.shared.metrics);
+            event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
+        }
+        (cluster.status, cluster.rollout) = (status, rollout);
+        Ok(())
+    }
+
+    async fn replace_status(&self, metadata: &ObjectMeta, status: &MysqlClusterStatus) -> Result<(), Failure> {
+        if !self.shared.leads() {
+            return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
+        }
+        let types = Some(TypeMeta::resource::<MysqlCluster>());
+        let object = StoredCluster { types, metadata: metadata.clone(), spec: json!({}), status: Some(status.clone()) };
+        let api = clusters(&self.shared.low_priority_client, &self.key.namespace);
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        Box::pin(call("write the status of the MysqlCluster", api.replace_status(&self.key.name, &params, &object)))
+            .await?;
+        Ok(())
+    }
+
+    /// Clears the status after `spec.instances` was removed. The CRD allows that only once the instances are told to stop.
+    async fn forget(&self, object: MysqlCluster) -> Result<(), Failure> {
+        let Some(mut status) = object.status.filter(|status| status.rollout.is_some()) else { return Ok(()) };
+        (status.instances, status.rollout) = (Vec::new(), None);
+        status.conditions.retain(|condition| condition.type_ != names::UP_TO_DATE);
+        self.replace_status(&object.metadata, &status).await
+    }
+
+    fn measure(&self, cluster: &Cluster, state: &State, support: &Support) {
+        let sample = |instance: &crate::core::instances::state::Instance| {
+            let report = instance.report.as_ref();
+            let clone = report.filter(|report| report.phase == Phase::Cloning).and_then(|report| report.clone.as_ref());
+            InstanceSample {
+                name: state.name_of(instance),
+                volume: report.and_then(|it| it.volume),
+                clone_percent: clone.map(|it| it.percent),
+            }
+        };
+        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        InstancesObserved {
+            cluster: &self.key,
+            desired: cluster.spec.count,
+            ready: count(state.instances.iter().filter(|instance| instance.works()).count()),
+            updated: cluster.rollout.updated,
+            stopped: cluster.spec.stopped,
+            problem: cluster.rollout.problem.as_ref().map(|problem| problem.reason.as_str()),
+            retained_claims: count(state.retained),
+            certificate_expiry_s: support.certificate_expiry_s,
+            instances: &state.instances.iter().map(sample).collect::<Vec<_>>(),
+        }
+        .emit(&self.shared.metrics);
+    }
+}
+
+fn pause(state: &State, plan: &Plan) -> Duration {
+    let stopped = state.spec.stopped && state.instances.iter().all(|instance| instance.pod.is_none());
+    match () {
+        () if !plan.steps.is_empty() => BUSY,
+        () if plan.problem.is_some() || state.spec.paused && plan.progress.is_some() => BLOCKED,
+        () if plan.progress.is_some() && !stopped => BUSY,
+        () => IDLE,
+    }
+}

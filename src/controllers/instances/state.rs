@@ -1,0 +1,119 @@
+//! Assembles the planner's state from the spec, the status, the objects, the managers' reports and the engine's view.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use super::{
+    engine_view::EngineView,
+    manager::Managers,
+    observe::Observed,
+    pod,
+    spec::{self, Cluster},
+    status, switchover,
+};
+use crate::{
+    api::{
+        MysqlSwitchover,
+        mysql_cluster::instances::{names, status::RevisionStatus},
+    },
+    core::instances::{
+        cause::Problem,
+        protocol::Report,
+        state::{Check, Claim, Instance, Membership, Record, State},
+    },
+};
+
+/// Number after which instances are numbered beside selected pods, whose StatefulSet may have the cluster's name.
+const AFTER_STATEFUL_SET: u32 = 100;
+/// Maximum number of instances that are considered, so that forged claims cannot exhaust the operator.
+const INSTANCES_MAX: usize = 64;
+
+/// Asks all managers for their reports at once.
+pub(super) async fn reports(managers: &Managers, observed: &Observed) -> BTreeMap<u32, Report> {
+    let pods = observed.pods.iter().filter_map(|(number, pod)| Some((*number, &pod.name, pod.state.address.as_ref()?)));
+    let requests = pods.take(INSTANCES_MAX).map(|(number, pod, address)| async move {
+        let report = managers.report(address).await;
+        Some((
+            number,
+            report.inspect_err(|error| tracing::debug!(pod, error, "the instance manager did not respond")).ok()?,
+        ))
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}
+
+/// The inputs of the planner's state.
+pub(super) struct Sources<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) target: &'a Result<RevisionStatus, Problem>,
+    pub(super) observed: &'a Observed,
+    pub(super) reports: &'a BTreeMap<u32, Report>,
+    pub(super) view: Option<&'a EngineView>,
+    pub(super) switchovers: &'a [MysqlSwitchover],
+    /// UIDs of the claims that cannot be expanded.
+    pub(super) fixed_size: &'a BTreeSet<String>,
+    pub(super) now: Timestamp,
+}
+
+impl Sources<'_> {
+    pub(super) fn state(&self) -> State {
+        let (cluster, observed) = (self.cluster, self.observed);
+        let paused = self.view.is_some_and(|view| view.state.policy.paused) || cluster.validate().is_err();
+        let check_name = self.target.as_ref().ok().map(|target| pod::check_name(cluster, target));
+        let check = observed.checks.iter().find(|check| Some(&check.name) == check_name.as_ref());
+        let terminating =
+            observed.pods.values().filter(|pod| pod.state.deleting).filter_map(|pod| pod.state.address.as_ref());
+        let first = if cluster.object.spec.pod_selector.is_some() { AFTER_STATEFUL_SET } else { 0 };
+        let numbers = observed.claims.keys().chain(observed.pods.keys()).copied();
+        State {
+            name: cluster.key.name.clone(),
+            spec: cluster.for_planner(self.target.as_ref().map(spec::revision).map_err(Problem::clone), paused),
+            revisions: cluster
+                .rollout
+                .revisions
+                .iter()
+                .map(|stored| (stored.name.clone(), spec::revision(stored)))
+                .collect(),
+            check: check.map_or(Check::Absent, |check| check.state.clone()),
+            instances: self.instances(),
+            last_number: numbers.chain([cluster.rollout.last_number]).fold(first, u32::max),
+            retained: observed
+                .claims
+                .values()
+                .filter(|it| it.state.retained.is_some() && !it.state.claim.deleting)
+                .count(),
+            had_primary: cluster.status.primary.is_some() || cluster.status.epoch > Some(0),
+            has_membership: cluster.status.semi_sync.is_some(),
+            switchover: switchover::state(cluster, self.switchovers, self.now),
+            engine: self.view.map(|view| view.engine(&terminating.collect(), &cluster.status.quarantined)),
+        }
+    }
+
+    /// Returns the instances in the status, and one for each claim that an earlier `MysqlCluster` left behind.
+    fn instances(&self) -> Vec<Instance> {
+        let name = &self.cluster.key.name;
+        let usable =
+            self.observed.claims.iter().filter(|(_, it)| it.state.retained.is_none() && !it.state.claim.deleting);
+        let found = Record { membership: Membership::Pending, revision: None, version: None };
+        let mut records: BTreeMap<_, _> =
+            usable.take(INSTANCES_MAX).map(|(number, _)| (*number, (found.clone(), None))).collect();
+        let stored = self.cluster.status.instances.iter();
+        records.extend(
+            stored.filter_map(|stored| Some((names::number(name, &stored.name)?, status::record(stored, self.now)))),
+        );
+        let instance = |(number, (record, last_fault))| {
+            let pod = self.observed.pods.get(&number).map(|pod| pod.state.clone());
+            let address = pod.as_ref().and_then(|pod| pod.address.as_ref());
+            let server = |view: &EngineView| {
+                view.server(self.cluster.server_id(number), address, &self.cluster.status.quarantined)
+            };
+            let claim = self.observed.claims.get(&number);
+            let claim =
+                claim.map(|it| Claim { expandable: !self.fixed_size.contains(&it.uid), ..it.state.claim.clone() });
+            let (server, report) = (self.view.and_then(server), self.reports.get(&number).cloned());
+            Instance { number, record, last_fault, claim, pod, report, server }
+        };
+        records.into_iter().map(instance).collect()
+    }
+}

@@ -1,0 +1,175 @@
+//! Reads the planner's records from the status, and renders a plan as status. Performs no IO.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::json;
+
+use super::{members, observe::Observed, spec::Cluster};
+use crate::{
+    api::{
+        LABEL_CLUSTER, MysqlClusterStatus,
+        common::Truth,
+        mysql_cluster::instances::{
+            names,
+            status::{self as wire, InstanceStatus, ProblemStatus, RetainedClaim, RevisionStatus, RolloutStatus},
+        },
+    },
+    core::instances::{
+        cause::{Cause, Problem},
+        plan::Plan,
+        protocol::Phase,
+        state::{Instance, Membership, Record, State},
+    },
+    k8s::conditions::{self, DesiredCondition, cut},
+};
+
+/// Maximum length of a problem's message, in bytes.
+const MESSAGE_MAX: usize = 1024;
+
+/// Returns the record of an instance, and its last fault with the age of that fault in milliseconds.
+pub(super) fn record(stored: &InstanceStatus, now: Timestamp) -> (Record, Option<(Cause, u64)>) {
+    let membership = match stored.membership {
+        wire::Membership::Pending => Membership::Pending,
+        wire::Membership::Joining => Membership::Joining,
+        wire::Membership::Member => Membership::Member,
+        wire::Membership::Leaving => Membership::Leaving,
+    };
+    let version = stored.version.as_ref().and_then(|text| text.parse().ok());
+    let fault = stored.problem.as_ref().and_then(|problem| {
+        let age_ms = u64::try_from(now.duration_since(problem.since.0).as_millis()).unwrap_or_default();
+        Some((serde_json::from_value(json!(problem.reason)).ok()?, age_ms))
+    });
+    (Record { membership, revision: stored.revision.clone(), version }, fault)
+}
+
+/// The inputs of the status.
+pub(super) struct Rendering<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) observed: &'a Observed,
+    pub(super) state: &'a State,
+    pub(super) plan: &'a Plan,
+    pub(super) target: Option<&'a RevisionStatus>,
+    pub(super) now: Timestamp,
+}
+
+impl Rendering<'_> {
+    pub(super) fn status(&self) -> MysqlClusterStatus {
+        let instances: Vec<_> =
+            self.plan.records.iter().map(|(number, record)| self.instance(*number, record)).collect();
+        let (cluster, plan) = (self.cluster, self.plan);
+        let retained = self.observed.claims.values().filter(|claim| !claim.state.claim.deleting).filter_map(|claim| {
+            Some(RetainedClaim { name: claim.name.clone(), reason: claim.state.retained.clone()? })
+        });
+        let ready = self.state.instances.iter().filter(|instance| instance.works()).count();
+        let rollout = RolloutStatus {
+            count: u32::try_from(instances.len()).unwrap_or(u32::MAX),
+            ready: format!("{ready}/{}", cluster.spec.count),
+            updated: u32::try_from(plan.updated).unwrap_or(u32::MAX),
+            selector: format!("{LABEL_CLUSTER}={},{}", cluster.key.name, names::LABEL_INSTANCE),
+            progress: plan
+                .problem
+                .as_ref()
+                .map(|problem| format!("blocked: {}", problem.cause))
+                .or_else(|| plan.progress.clone()),
+            problem: plan.problem.as_ref().map(|found| problem(found, cluster.rollout.problem.as_ref(), self.now)),
+            last_number: plan.records.keys().copied().fold(self.state.last_number, u32::max),
+            revision: plan.target.as_ref().map(|target| target.name.clone()),
+            revisions: self.revisions(&instances),
+            retained_claims: retained.collect(),
+        };
+        with_rollout(cluster, instances, rollout, self.now)
+    }
+
+    /// Returns the revisions that are in use, with the spec's revision last.
+    fn revisions(&self, instances: &[InstanceStatus]) -> Vec<RevisionStatus> {
+        let accepted = self.plan.target.as_ref().zip(self.target).map(|(accepted, target)| RevisionStatus {
+            version: accepted.version.map(|version| version.to_string()),
+            ..target.clone()
+        });
+        let used = |revision: &&RevisionStatus| {
+            let replaced = accepted.as_ref().is_some_and(|accepted| accepted.name == revision.name);
+            !replaced && instances.iter().any(|instance| instance.revision.as_ref() == Some(&revision.name))
+        };
+        self.cluster.rollout.revisions.iter().filter(used).cloned().chain(accepted.clone()).collect()
+    }
+
+    fn instance(&self, number: u32, record: &Record) -> InstanceStatus {
+        let name = self.cluster.instance_name(number);
+        let stored = self.cluster.status.instances.iter().find(|stored| stored.name == name);
+        let instance = self.state.instances.iter().find(|instance| instance.number == number);
+        let report = instance.and_then(|instance| instance.report.as_ref());
+        let clone = report.filter(|report| report.phase == Phase::Cloning).and_then(|report| report.clone.as_ref());
+        let role = if instance.is_some_and(Instance::is_primary) { members::PRIMARY } else { "Replica" };
+        let fault = self.plan.faults.get(&number);
+        InstanceStatus {
+            name,
+            membership: match record.membership {
+                Membership::Pending => wire::Membership::Pending,
+                Membership::Joining => wire::Membership::Joining,
+                Membership::Member => wire::Membership::Member,
+                Membership::Leaving => wire::Membership::Leaving,
+            },
+            state: instance.map_or("Pending", |instance| activity(instance, self.cluster.spec.stopped)).to_owned(),
+            role: instance.and_then(|instance| instance.server.as_ref()).map(|_| role.to_owned()),
+            address: instance.and_then(|instance| Some(instance.pod.as_ref()?.address.as_ref()?.to_string())),
+            version: record.version.map(|version| version.to_string()),
+            revision: record.revision.clone(),
+            clone_percent: clone.map(|clone| clone.percent / 5 * 5),
+            volume_used_percent: report.and_then(|report| report.volume).map(|volume| volume.used_percent() / 5 * 5),
+            problem: fault.map(|fault| problem(fault, stored.and_then(|stored| stored.problem.as_ref()), self.now)),
+        }
+    }
+}
+
+fn activity(instance: &Instance, stopped: bool) -> &'static str {
+    let Some(pod) = &instance.pod else { return if stopped { "Stopped" } else { "Pending" } };
+    match instance.report.as_ref().map(|report| report.phase) {
+        _ if pod.deleting => "Stopping",
+        Some(Phase::Preparing | Phase::Waiting | Phase::Bootstrapping) => "Initializing",
+        Some(Phase::Cloning) => "Cloning",
+        Some(Phase::Starting) => "Starting",
+        Some(Phase::Failed) => "Failed",
+        Some(Phase::Stopping) => "Stopping",
+        _ if instance.works() => "Running",
+        Some(Phase::Running | Phase::Unknown) => "CatchingUp",
+        None => "Pending",
+    }
+}
+
+fn problem(found: &Problem, stored: Option<&ProblemStatus>, now: Timestamp) -> ProblemStatus {
+    let reason = found.cause.to_string();
+    let since = stored.filter(|stored| stored.reason == reason).map_or(Time(now), |stored| stored.since.clone());
+    ProblemStatus { reason, message: cut(&found.message, MESSAGE_MAX).to_owned(), since }
+}
+
+/// Returns the status with a problem that keeps the controller from looking at the instances.
+pub(super) fn blocked(cluster: &Cluster, found: &Problem, now: Timestamp) -> MysqlClusterStatus {
+    let rollout = RolloutStatus {
+        progress: Some(format!("blocked: {}", found.cause)),
+        problem: Some(problem(found, cluster.rollout.problem.as_ref(), now)),
+        ..cluster.rollout.clone()
+    };
+    with_rollout(cluster, cluster.status.instances.clone(), rollout, now)
+}
+
+fn with_rollout(
+    cluster: &Cluster,
+    instances: Vec<InstanceStatus>,
+    rollout: RolloutStatus,
+    now: Timestamp,
+) -> MysqlClusterStatus {
+    let (truth, reason, message) = match (&rollout.problem, rollout.progress.as_deref()) {
+        (Some(problem), _) => (Truth::False, problem.reason.as_str(), problem.message.as_str()),
+        (None, Some("stopped")) => {
+            (Truth::True, members::STOPPED, "the servers are shut down, and their volumes are kept")
+        }
+        (None, Some(progress)) => (Truth::False, "InProgress", progress),
+        (None, None) => (Truth::True, names::UP_TO_DATE, "all instances work and match the spec"),
+    };
+    let wanted = [DesiredCondition::new(names::UP_TO_DATE, truth, reason, message)];
+    let mut conditions =
+        conditions::render(&cluster.status.conditions, &wanted, cluster.object.metadata.generation, now);
+    // The status writer puts the conditions that it does not own last.
+    conditions.rotate_left(1);
+    MysqlClusterStatus { instances, rollout: Some(rollout), conditions, ..cluster.status.clone() }
+}

@@ -1,0 +1,283 @@
+//! Executes the steps of a plan.
+
+use std::{collections::BTreeSet, fmt::Debug};
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec};
+use kube::{
+    Api, Resource,
+    api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions},
+    core::NamespaceResourceScope,
+};
+use secrecy::ExposeSecret;
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{
+    InstanceSettings,
+    accounts::Generated,
+    manager::Managers,
+    objects,
+    observe::{Found, Observed},
+    pod::PodBuilder,
+    spec::Cluster,
+    switchover,
+};
+use crate::{
+    api::{
+        mysql_cluster::{TlsMode, instances::status::RevisionStatus},
+        quantity::Quantity,
+    },
+    controllers::{cluster::inputs::ClusterResources, shared::Shared},
+    core::{
+        instances::{
+            cause::{Cause, Problem},
+            plan::{Step, size_for_new_claim},
+            protocol::{self, Accounts, CloneRequest, Password, Report},
+            state::{Instance, State},
+        },
+        model::id::ServerAddr,
+    },
+    k8s::deadline::{CallError, call},
+    telemetry::event::{Event, instances::InstanceStep},
+};
+
+/// Failure of a reconciliation.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    /// A failure that needs a user, and is reported in the status.
+    #[error(transparent)]
+    Lasting(#[from] Problem),
+    /// A failure that a retry is expected to fix.
+    #[error("{0}")]
+    Transient(String),
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        let message = error.to_string();
+        match () {
+            () if !error.is_refusal() || error.is_conflict() || error.is_not_found() => Self::Transient(message),
+            () if error.is_already_exists() => Problem::new(Cause::NameConflict, message).into(),
+            () if message.contains(" quota") => Problem::new(Cause::QuotaExceeded, message).into(),
+            () => Problem::new(Cause::RequestRejected, message).into(),
+        }
+    }
+}
+
+/// Everything that the steps of one plan need.
+pub(super) struct Executor<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) settings: &'a InstanceSettings,
+    /// The cluster with the status that was written for this plan.
+    pub(super) cluster: &'a Cluster,
+    pub(super) observed: &'a Observed,
+    pub(super) state: &'a State,
+    pub(super) resources: &'a ClusterResources,
+    pub(super) template: &'a Result<Option<PodTemplateSpec>, Problem>,
+    pub(super) target: Option<&'a RevisionStatus>,
+    pub(super) managers: &'a Managers,
+    pub(super) accounts: Option<&'a Generated>,
+}
+
+impl Executor<'_> {
+    /// Executes a step. Adds the UID of a claim that cannot be expanded to `fixed_size`.
+    pub(super) async fn execute(&self, step: &Step, fixed_size: &mut BTreeSet<String>) -> Result<(), Failure> {
+        if !self.shared.leads() {
+            return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
+        }
+        let annotate = |key: &str, value: String| json!({ "metadata": { "annotations": { key: value } } });
+        match step {
+            Step::Check => {
+                self.create("create the pod that checks the image", &self.builder(self.target)?.check()).await?
+            }
+            Step::CreateClaim(number) => {
+                let claim = objects::claim(self.cluster, *number, size_for_new_claim(self.state));
+                self.create("create a PersistentVolumeClaim", &claim).await?;
+            }
+            Step::MarkData(number, version) => {
+                self.patch_claim(*number, annotate(objects::ANNOTATION_DATA, version.to_string())).await?
+            }
+            Step::RetainClaim(number, reason) => {
+                self.patch_claim(*number, annotate(objects::ANNOTATION_RETAINED, reason.clone())).await?
+            }
+            Step::Expand(number, bytes) => return self.expand(step, *number, *bytes, fixed_size).await,
+            Step::DeleteClaim(number) => {
+                self.delete::<PersistentVolumeClaim, _>(self.observed.claims.get(number)).await?
+            }
+            Step::CreatePod(number) => {
+                self.create("create a pod", &self.builder(self.revision(*number))?.instance(*number)).await?
+            }
+            Step::DeletePod(number, _) => self.delete::<Pod, _>(self.observed.pods.get(number)).await?,
+            Step::Bootstrap(number) => {
+                let accounts =
+                    self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
+                self.send(*number, protocol::BOOTSTRAP, &Accounts { ensure: accounts.wanted(), drop: Vec::new() })
+                    .await?;
+            }
+            Step::Clone(number, donor) => self.send(*number, protocol::CLONE, &self.clone_request(donor)?).await?,
+            Step::Configure(number) => {
+                self.send(*number, protocol::CONFIGURE, &self.builder(self.revision(*number))?.revision.config).await?
+            }
+            Step::SwitchOver(to) => {
+                let request = switchover::request(self.cluster, &self.resources.objects.switchovers, to);
+                match self.create("create the MysqlSwitchover", &request).await {
+                    // The watch has not delivered the object yet.
+                    Err(error) if error.is_already_exists() => return Ok(()),
+                    result => result?,
+                }
+            }
+        }
+        self.announce(step);
+        Ok(())
+    }
+
+    /// Deletes the pods that are no longer needed, and makes the claims' owners match `whenDeleted`.
+    pub(super) async fn clean_up(&self) -> Result<(), Failure> {
+        let pending = self.target.filter(|target| self.cluster.rollout.revision.as_ref() != Some(&target.name));
+        let pending = pending.map(|target| super::pod::check_name(self.cluster, target));
+        for check in self.observed.checks.iter().filter(|check| Some(&check.name) != pending.as_ref()) {
+            self.delete::<Pod, _>(Some(check)).await?;
+        }
+        let removed = |number: &u32| self.instance(*number).is_none();
+        for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| removed(number) && !pod.state.deleting) {
+            self.delete::<Pod, _>(Some(pod)).await?;
+        }
+        for (number, claim) in &self.observed.claims {
+            let owners = objects::data_owners(self.cluster, &claim.state.owners);
+            if owners != claim.state.owners {
+                let metadata = json!({ "ownerReferences": owners, "resourceVersion": claim.state.version });
+                self.patch_claim(*number, json!({ "metadata": metadata })).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a request to the manager of an instance.
+    pub(super) async fn send(&self, number: u32, path: &str, body: &impl Serialize) -> Result<(), Failure> {
+        let name = self.cluster.instance_name(number);
+        let address = self.observed.pods.get(&number).and_then(|pod| pod.state.address.as_ref());
+        let address = address.ok_or_else(|| Failure::Transient(format!("pod {name} has no address")))?;
+        let response = self.managers.post::<Report>(address, path, body).await;
+        response
+            .map(drop)
+            .map_err(|error| Failure::Transient(format!("request {path} to the manager of {name} failed: {error}")))
+    }
+
+    pub(super) fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        Api::namespaced(self.shared.low_priority_client.clone(), &self.cluster.key.namespace)
+    }
+
+    fn instance(&self, number: u32) -> Option<&Instance> {
+        self.state.instances.iter().find(|instance| instance.number == number)
+    }
+
+    fn revision(&self, number: u32) -> Option<&RevisionStatus> {
+        let name = self.cluster.instance_name(number);
+        let instance = self.cluster.status.instances.iter().find(|instance| instance.name == name)?;
+        self.cluster.rollout.revisions.iter().find(|revision| Some(&revision.name) == instance.revision.as_ref())
+    }
+
+    fn builder<'a>(&'a self, revision: Option<&'a RevisionStatus>) -> Result<PodBuilder<'a>, Failure> {
+        let revision = revision.ok_or_else(|| Failure::Transient("the instance has no revision".to_owned()))?;
+        let template = self.template.as_ref().map_err(Problem::clone)?.as_ref();
+        Ok(PodBuilder { cluster: self.cluster, settings: self.settings, template, revision })
+    }
+
+    async fn create<K>(&self, what: &'static str, object: &K) -> Result<(), CallError>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
+    {
+        Box::pin(call(what, self.api::<K>().create(&PostParams::default(), object))).await.map(drop)
+    }
+
+    /// Deletes exactly the object that was observed, with its normal grace period.
+    async fn delete<K, T>(&self, found: Option<&Found<T>>) -> Result<(), CallError>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+    {
+        let Some(found) = found else { return Ok(()) };
+        let params = DeleteParams::default()
+            .preconditions(Preconditions { uid: Some(found.uid.clone()), resource_version: None });
+        match Box::pin(call("delete a pod or claim", self.api::<K>().delete(&found.name, &params))).await {
+            Err(error) if !error.is_not_found() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn patch_claim(&self, number: u32, mut patch: Value) -> Result<(), CallError> {
+        let Some(claim) = self.observed.claims.get(&number) else { return Ok(()) };
+        patch["metadata"]["uid"] = json!(claim.uid);
+        let (api, params, patch) = (self.api::<PersistentVolumeClaim>(), PatchParams::default(), Patch::Merge(patch));
+        Box::pin(call("update a PersistentVolumeClaim", api.patch(&claim.name, &params, &patch))).await.map(drop)
+    }
+
+    async fn expand(
+        &self,
+        step: &Step,
+        number: u32,
+        bytes: u64,
+        fixed_size: &mut BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        let patch = json!({ "spec": { "resources": { "requests": { "storage": Quantity::of_bytes(bytes) } } } });
+        match self.patch_claim(number, patch).await {
+            Ok(()) => self.announce(step),
+            // The operator may not read StorageClasses, so this refusal is how it learns that the class cannot expand.
+            Err(error) if error.is_forbidden() && error.to_string().contains("must support resize") => {
+                fixed_size.extend(self.observed.claims.get(&number).map(|claim| claim.uid.clone()));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+
+    fn clone_request(&self, donor: &ServerAddr) -> Result<CloneRequest, Failure> {
+        let desired = self.resources.desired.as_ref();
+        let connect =
+            &desired.ok_or_else(|| Failure::Transient("the cluster's accounts are not known".to_owned()))?.connect;
+        let verifies = matches!(connect.tls_mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
+        let at_donor =
+            |instance: &&Instance| instance.pod.as_ref().is_some_and(|pod| pod.address.as_ref() == Some(donor));
+        let instance = self.state.instances.iter().find(at_donor);
+        let unknown = || Failure::Transient(format!("the manager of the donor {donor} does not respond"));
+        let inherited =
+            instance.map(|it| it.report.as_ref().map(|report| report.inherited.clone()).ok_or_else(unknown));
+        let tls_name = connect.tls_names.get(donor).cloned();
+        // `CLONE INSTANCE` does not accept IPv6 addresses.
+        let by_name =
+            tls_name.as_ref().filter(|_| donor.host().contains(':')).map(|name| format!("{name}:{}", donor.port()));
+        Ok(CloneRequest {
+            donor: by_name.unwrap_or_else(|| donor.to_string()),
+            user: connect.account.user.clone(),
+            password: Password(connect.account.password.expose_secret().to_owned()),
+            require_tls: verifies || connect.tls_mode == TlsMode::Required,
+            ca: connect.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
+            tls_name,
+            inherited: inherited.transpose()?,
+        })
+    }
+
+    /// Logs a completed step, and publishes it as an Event.
+    fn announce(&self, step: &Step) {
+        let (number, reason, note) = match step {
+            Step::Check | Step::CreateClaim(_) | Step::MarkData(..) | Step::SwitchOver(_) => return,
+            Step::Expand(number, bytes) => {
+                (number, "VolumeExpanding", format!("requested a volume of {}", Quantity::of_bytes(*bytes)))
+            }
+            Step::RetainClaim(number, reason) => {
+                (number, "ClaimRetained", format!("kept the claim of the removed instance: {reason}"))
+            }
+            Step::DeleteClaim(number) => {
+                (number, "ClaimDeleted", "deleted the claim, which has nothing that the primary lacks".into())
+            }
+            Step::CreatePod(number) => (number, "PodCreated", "created the pod".to_owned()),
+            Step::DeletePod(number, reason) => (number, "PodDeleted", format!("deleted the pod, because {reason}")),
+            Step::Bootstrap(number) => (number, "Bootstrapping", "creating the cluster's first server".to_owned()),
+            Step::Clone(number, donor) => (number, "Cloning", format!("cloning the data of {donor}")),
+            Step::Configure(number) => (number, "Configured", "applied the changed options".to_owned()),
+        };
+        let (key, instance) = (&self.cluster.key, self.cluster.instance_name(*number));
+        let event = InstanceStep { cluster: key, instance: &instance, reason, note: &note };
+        event.emit(&self.shared.metrics);
+        event.kubernetes().iter().for_each(|event| self.shared.events.cluster(key, &self.cluster.uid, event));
+    }
+}

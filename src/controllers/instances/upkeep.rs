@@ -1,0 +1,83 @@
+//! Routine work on running servers, which goes through their managers: generated accounts and binary logs.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::{
+    accounts::Generated,
+    binary_logs,
+    engine_view::EngineView,
+    steps::{Executor, Failure},
+};
+use crate::core::instances::{
+    protocol::{self, Accounts, Phase, Report},
+    state::{Instance, Membership, State},
+};
+
+/// Interval at which old binary logs are purged.
+const PURGE_INTERVAL: Duration = Duration::from_secs(600);
+/// The same for a volume that is nearly full.
+const URGENT_PURGE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns the writable instance and its report. This does not need the engine, which cannot log in while the accounts
+/// are missing.
+pub(super) fn writable(state: &State) -> Option<(&Instance, &Report)> {
+    let members = state.instances.iter().filter(|instance| instance.record.membership == Membership::Member);
+    let mut writable =
+        members.filter_map(|instance| Some((instance, instance.report.as_ref().filter(|it| it.writable)?)));
+    let only = writable.next().filter(|_| writable.next().is_none())?;
+    (state.primary().is_none() || only.0.is_primary()).then_some(only)
+}
+
+/// Makes the accounts on the primary match the Secrets, and advances a rotation.
+pub(super) async fn accounts(
+    executor: &Executor<'_>,
+    view: Option<&EngineView>,
+    generated: &mut Generated,
+) -> Result<(), Failure> {
+    let Some((primary, report)) = writable(executor.state) else { return Ok(()) };
+    let servers = view.iter().flat_map(|view| view.state.snapshot.servers.values());
+    let channels = servers.filter_map(|state| state.answering()).flat_map(|seen| &seen.channels);
+    let mut in_use: BTreeSet<_> = channels.filter_map(|channel| channel.setup.user.clone()).collect();
+    if executor.state.primary().is_none() {
+        in_use.extend(report.accounts.keys().cloned());
+    }
+    let changes = generated.changes(report, &in_use, Timestamp::now());
+    if changes != Accounts::default() {
+        return executor.send(primary.number, protocol::ACCOUNTS, &changes).await;
+    }
+    // A replica that is down gets the new accounts through replication.
+    let working = executor.state.instances.iter().filter(|instance| instance.works());
+    let reports: Vec<_> = working.filter_map(|instance| instance.report.as_ref()).chain([report]).collect();
+    generated.switch(&executor.api(), executor.cluster, &reports).await
+}
+
+/// Purges the binary logs that every server has, if it is time to. `purged_at` is the time of the last purge.
+pub(super) async fn purge(executor: &Executor<'_>, view: &EngineView, purged_at: &mut Instant) -> Result<(), Failure> {
+    let instances = &executor.state.instances;
+    let volume = |instance: &Instance| instance.report.as_ref().and_then(|report| report.volume);
+    let urgent = instances.iter().any(|instance| binary_logs::is_urgent(volume(instance)));
+    // The engine does not show the position of a clone, or of an instance whose pod is missing.
+    let unseen = |instance: &Instance| {
+        instance.server.is_none()
+            && instance.record.membership != Membership::Leaving
+            && (instance.had_data() || instance.report.as_ref().is_some_and(|it| it.has_data))
+            || instance.is(Phase::Cloning)
+    };
+    let rebuilding = executor.state.engine.as_ref().is_some_and(|engine| engine.rebuilding);
+    if purged_at.elapsed() < if urgent { URGENT_PURGE_INTERVAL } else { PURGE_INTERVAL }
+        || rebuilding
+        || instances.iter().any(unseen)
+    {
+        return Ok(());
+    }
+    *purged_at = Instant::now();
+    for instance in instances.iter().filter(|instance| instance.is(Phase::Running)) {
+        if let Some(request) = binary_logs::purge(&view.state.snapshot, volume(instance)) {
+            executor.send(instance.number, protocol::PURGE, &request).await?;
+        }
+    }
+    Ok(())
+}
