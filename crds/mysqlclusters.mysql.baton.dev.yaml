@@ -42,6 +42,14 @@ spec:
     - jsonPath: .status.lastFailover.time
       name: Last-Failover
       type: date
+    - description: Number of working instances, out of spec.instances.count
+      jsonPath: .status.rollout.ready
+      name: Instances
+      type: string
+    - description: Current step of creating, scaling or updating the instances
+      jsonPath: .status.rollout.progress
+      name: Progress
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -49,8 +57,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          A MySQL replication cluster that Baton monitors and keeps writable by failing
-          over when the primary fails.
+          A MySQL replication cluster that Baton keeps writable by failing over when the
+          primary fails. Baton creates the servers (instances), manages existing ones
+          (servers or podSelector), or both.
         properties:
           spec:
             description: Configuration of one MySQL replication cluster.
@@ -69,7 +78,9 @@ spec:
                     start and end with a letter or digit
                   rule: self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')
               credentials:
-                description: MySQL accounts for Baton's connections and for replication.
+                description: |-
+                  MySQL accounts for Baton's connections and for replication. Required with servers or podSelector. With instances
+                  alone, Baton generates the accounts.
                 properties:
                   secretName:
                     description: |-
@@ -87,8 +98,6 @@ spec:
                 type: object
               detection:
                 default:
-                  replicationSettings: Report
-                  tier: Standard
                   writeCanary: "Off"
                 description: "Failure detection settings: probe intervals, timeouts and replication heartbeats."
                 properties:
@@ -110,11 +119,10 @@ spec:
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
                         duration('100ms') && duration(self) <= duration('60s')
                   replicationSettings:
-                    default: Report
                     description: |-
-                      Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+                      Handling of replica settings that delay the detection of a hung primary. Report: Baton reports them as
                       DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
-                      the primary's replicas.
+                      the primary's replicas. Default: Report, or Enforce with instances alone.
                     enum:
                     - Report
                     - Enforce
@@ -137,10 +145,10 @@ spec:
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
                         duration('2s') && duration(self) <= duration('10m')
                   tier:
-                    default: Standard
                     description: |-
-                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
-                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
+                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard: probes the primary
+                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout. Default:
+                      Standard, or Fast with instances alone.
                     enum:
                     - Fast
                     - Standard
@@ -225,8 +233,7 @@ spec:
                   rule: >-
                     self.matches('^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?([.][A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?)*[.]?$')
               durability:
-                default:
-                  mode: AsFound
+                default: {}
                 description: >-
                   Semi-synchronous replication settings, which decide whether a confirmed commit
                   survives the loss of the primary.
@@ -239,11 +246,11 @@ spec:
                     minimum: 1.0
                     type: integer
                   mode:
-                    default: AsFound
                     description: |-
-                      AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+                      AsFound: Baton reports what the servers' semi-sync settings guarantee and does not change them.
                       SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
-                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
+                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits. Default: AsFound, or
+                      SemiSync with instances alone and a count above 1. One or two instances with AsFound replicate asynchronously.
                     enum:
                     - AsFound
                     - SemiSync
@@ -259,8 +266,6 @@ spec:
                 x-kubernetes-validations:
                 - message: "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"
                   rule: "!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1"
-                - message: durability.acks and durability.zones require durability.mode SemiSync
-                  rule: self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))
               failover:
                 default:
                   blockPeriod: 1h
@@ -271,8 +276,6 @@ spec:
                   mode: Automatic
                   oldPrimary: Rejoin
                   priority: 0
-                  readOnlyPrimary: DetectOnly
-                  rebuild: Never
                   rebuildTimeout: 1h
                   stalledPrimary: Automatic
                 description: "Failover policy: which failures Baton recovers from automatically, and how it handles the old primary."
@@ -320,7 +323,7 @@ spec:
                     description: |-
                       Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
                       with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
-                      status.quarantined lists commands to save them.
+                      status.quarantined lists commands to save them. An instance then exports them to its own volume.
                     properties:
                       s3:
                         description: >-
@@ -445,21 +448,21 @@ spec:
                     minimum: 0.0
                     type: integer
                   readOnlyPrimary:
-                    default: DetectOnly
                     description: |-
                       Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
                       no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
-                      DetectOnly (default): Baton only reports it.
+                      DetectOnly: Baton only reports it. Default: DetectOnly, or Automatic with instances alone. blockPeriod does not
+                      apply to an instance.
                     enum:
                     - Automatic
                     - DetectOnly
                     type: string
                   rebuild:
-                    default: Never
                     description: |-
-                      Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+                      Handling of an old primary with errant transactions. Never: you rebuild it. Clone: Baton overwrites
                       its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
-                      exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
+                      exported and proven never to have been confirmed to a client. Clone requires oldPrimary Rejoin, and export
+                      unless the server is an instance. Default: Never, or Clone with instances alone.
                     enum:
                     - Never
                     - Clone
@@ -492,11 +495,6 @@ spec:
                     - DetectOnly
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: >-
-                    failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
-                    which exports errant transactions before the clone overwrites them
-                  rule: self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')
               hooks:
                 description: |-
                   Hooks that run as Kubernetes Jobs before or after a failover or switchover. Requires jobs.enabled in the Helm
@@ -911,6 +909,159 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              instances:
+                description: |-
+                  MySQL servers that Baton creates and runs. Beside servers or podSelector, the instances join those servers as
+                  replicas, so that a switchover can move the database into Kubernetes. Requires instances.enabled in the Helm
+                  chart.
+                properties:
+                  certificateSecretName:
+                    description: |-
+                      Name of a Secret in this namespace with the servers' certificate: tls.crt, tls.key and ca.crt. The certificate
+                      must be valid for *.NAME-instances.NAMESPACE.svc. Default: Baton creates a CA and renews the certificate.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  config:
+                    additionalProperties:
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: |-
+                      MySQL options as in the mysqld section of my.cnf, for example max_connections: 500. Baton validates a change,
+                      applies it with SET GLOBAL where MySQL allows that, and otherwise starts a rolling restart. Options that
+                      replication and fencing depend on are refused.
+                    maxProperties: 256
+                    type: object
+                  count:
+                    default: 3
+                    description: |-
+                      Number of servers, from 1 to 32. kubectl scale changes it. One server is not highly available, and two require
+                      an explicit durability.mode. Default: 3.
+                    maximum: 32.0
+                    minimum: 0.0
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        count must be at least 1; to stop all servers and keep their data, set
+                        instances.stopped to true
+                      rule: self >= 1
+                  image:
+                    description: |-
+                      Image with MySQL 8.0.27 or newer, for example mysql:8.4. It needs mysqld and the clone and semi-sync plugins.
+                      Its entrypoint and configuration files are not used. A change starts a rolling update.
+                    maxLength: 512
+                    minLength: 1
+                    pattern: ^\S+$
+                    type: string
+                  podTemplateName:
+                    description: |-
+                      Name of a PodTemplate in this namespace that the pods are based on, for scheduling, sidecars, labels and image
+                      pull Secrets. A change of the PodTemplate starts a rolling update.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  replaceAfter:
+                    default: 30m
+                    description: |-
+                      Time for which a replica must be unreachable before Baton replaces it with a new one. Its volume is kept.
+                      Default: 30m.
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                    - message: replaceAfter must be at least 10s
+                      rule: >-
+                        self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                        duration('10s')
+                  resources:
+                    description: |-
+                      CPU and memory of each server. A change starts a rolling update. Default: requests of 100m CPU and 512Mi of
+                      memory.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: |-
+                          Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                          follows the memory limit, or else the memory request.
+                        maxProperties: 16
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: "Requests by resource name, for example cpu: 2."
+                        maxProperties: 16
+                        type: object
+                    type: object
+                  stopped:
+                    default: false
+                    description: "If true, Baton shuts the servers down and deletes their pods. The volumes are kept. Default: false."
+                    type: boolean
+                  storage:
+                    description: Persistent volume of each server.
+                    properties:
+                      className:
+                        description: "Name of the StorageClass. After a change, Baton replaces the servers one at a time. Default: the default class."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      growTo:
+                        description: |-
+                          Size up to which Baton expands a volume automatically, by a quarter whenever it is 80 % full. Default: no
+                          automatic expansion.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                      size:
+                        description: |-
+                          Size of each volume, for example 20Gi; at least 512Mi. A larger size expands the volumes. If the StorageClass
+                          cannot do that, or the size is smaller, Baton replaces the servers one at a time.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                      whenDeleted:
+                        default: Retain
+                        description: |-
+                          Retain (default): the volumes and generated Secrets outlive the MysqlCluster, and a new one with the same name
+                          uses them. Delete: they are deleted with it.
+                        enum:
+                        - Retain
+                        - Delete
+                        type: string
+                    required:
+                    - size
+                    type: object
+                  update:
+                    default:
+                      primary: Automatic
+                      surge: false
+                    description: Settings for rolling updates.
+                    properties:
+                      primary:
+                        default: Automatic
+                        description: |-
+                          Automatic (default): after the replicas are updated, Baton switches over and updates the old primary. Manual:
+                          Baton waits until you create a MysqlSwitchover.
+                        enum:
+                        - Automatic
+                        - Manual
+                        type: string
+                      surge:
+                        default: false
+                        description: |-
+                          If true, Baton adds a server for the duration of a rolling restart, so that a failover never has to wait for a
+                          restarting one. Baton always does this if commits would otherwise block. Default: false.
+                        type: boolean
+                    type: object
+                required:
+                - image
+                - storage
+                type: object
               maintenance:
                 description: |-
                   Maintenance windows. Baton does not promote, repair or automatically fail over a server under maintenance. An
@@ -1013,7 +1164,7 @@ spec:
               port:
                 default: 3306
                 description: |-
-                  MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+                  MySQL port of the instances, of the selected pods, of discovered servers that report no port, and of the Services that Baton
                   creates. Does not apply to entries of servers, which have their own port. Default: 3306.
                 maximum: 65535.0
                 minimum: 1.0
@@ -1205,16 +1356,16 @@ spec:
                       Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
                       without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
                       replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
-                      Servers under maintenance are skipped.
+                      Servers under maintenance are skipped. Instances are always repaired.
                     enum:
                     - Report
                     - Repair
                     type: string
                 type: object
               routing:
-                description: >-
-                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the
-                  primary or the replicas.
+                description: |-
+                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
+                  instances alone, the Services NAME and NAME-replicas are the default.
                 properties:
                   consul:
                     description: >-
@@ -1507,7 +1658,8 @@ spec:
                       Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
                       VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
                       under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
-                      TLS settings of another replica.
+                      TLS settings of another replica. With instances alone and no caSecretName, Preferred and Required verify the
+                      certificates as VerifyCA does.
                     enum:
                     - Disabled
                     - Preferred
@@ -1525,12 +1677,32 @@ spec:
                   rule: >-
                     self.mode != 'Disabled' || !(has(self.caSecretName) ||
                     has(self.clientSecretName))
-            required:
-            - credentials
             type: object
             x-kubernetes-validations:
-            - message: exactly one of servers and podSelector must be set
-              rule: has(self.servers) != has(self.podSelector)
+            - message: >-
+                exactly one of servers and podSelector must be set, unless Baton creates all
+                servers (instances)
+              rule: >-
+                has(self.servers) != has(self.podSelector) || has(self.instances) &&
+                !has(self.servers)
+            - message: servers and podSelector require credentials
+              rule: has(self.credentials) || !has(self.servers) && !has(self.podSelector)
+            - message: "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"
+              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)"
+            - message: durability.acks and durability.zones require durability.mode SemiSync
+              rule: "!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 1)"
+            - message: >-
+                with durability.mode SemiSync, instances.count must be greater than
+                durability.acks
+              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count == 1) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)"
+            - message: >-
+                failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
+                which exports errant transactions before the clone overwrites them
+              rule: "!has(self.failover.rebuild) || self.failover.rebuild != 'Clone' || ((has(self.failover.export) || has(self.instances)) && self.failover.oldPrimary == 'Rejoin')"
+            - message: >-
+                port cannot change while instances is set, and instances can be removed only
+                after instances.stopped was set to true
+              rule: "!has(oldSelf.instances) || (has(self.instances) ? self.port == oldSelf.port : oldSelf.instances.stopped)"
             - message: "podSelector must not be empty: it would select every pod of the namespace"
               rule: "!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)"
             - message: at least one server must have a promotion rule other than MustNot
@@ -1590,7 +1762,7 @@ spec:
                   replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
                   automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
                   progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-                  intended effect.
+                  intended effect. UpToDate: all instances work and match the spec.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1651,6 +1823,80 @@ spec:
                   earlier primaries.
                 format: int64
                 type: integer
+              instances:
+                description: The servers that Baton runs (spec.instances).
+                items:
+                  description: State of one server that Baton runs.
+                  properties:
+                    address:
+                      description: Address of the server, as host:port. It changes when the pod is recreated.
+                      type: string
+                    clonePercent:
+                      description: Progress of the running clone in percent, in steps of 5.
+                      minimum: 0.0
+                      type: integer
+                    membership:
+                      description: |-
+                        Pending: not part of the replication topology. Joining: catching up; it serves no reads and cannot be promoted.
+                        Member: a full member. Leaving: being removed; it serves no reads and cannot be promoted.
+                      enum:
+                      - Pending
+                      - Joining
+                      - Member
+                      - Leaving
+                      type: string
+                    name:
+                      description: Name of the instance, its pod and its PersistentVolumeClaim.
+                      type: string
+                    problem:
+                      description: Reason why the instance does not work, if any.
+                      properties:
+                        message:
+                          description: Description of the problem.
+                          type: string
+                        reason:
+                          description: >-
+                            Cause in CamelCase, for example ImagePullFailed. docs/conditions.md explains
+                            each one.
+                          type: string
+                        since:
+                          description: Time since which the problem has had this reason.
+                          format: date-time
+                          type: string
+                      required:
+                      - message
+                      - reason
+                      - since
+                      type: object
+                    revision:
+                      description: >-
+                        Name of the entry of rollout.revisions that the instance runs or is being
+                        updated to.
+                      type: string
+                    role:
+                      description: >-
+                        Primary or Replica. Absent if the instance is not part of the replication
+                        topology.
+                      type: string
+                    state:
+                      description: "Current activity: Pending, Initializing, Cloning, Starting, CatchingUp, Running, Stopping, Stopped or Failed."
+                      type: string
+                    version:
+                      description: MySQL version that last ran on the volume. Absent until the instance has data.
+                      type: string
+                    volumeUsedPercent:
+                      description: Used part of the volume in percent, rounded down to a multiple of 5.
+                      minimum: 0.0
+                      type: integer
+                  required:
+                  - membership
+                  - name
+                  - state
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               lastFailover:
                 description: Summary of the most recent failover or switchover.
                 properties:
@@ -1784,7 +2030,9 @@ spec:
                       description: Progress of exporting the errant transactions, if spec.failover.export is set.
                       properties:
                         job:
-                          description: Name of the export Job. To retry a failed export, delete the Job.
+                          description: |-
+                            Name of the export Job. To retry a failed export, delete the Job. An instance exports to its own volume
+                            without a Job, and this name then only identifies the export.
                           type: string
                         message:
                           description: Error message of a failed export.
@@ -1885,6 +2133,134 @@ spec:
                   Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
                   second rebuild for the same failover.
                 type: string
+              rollout:
+                description: Progress of creating, scaling and updating the instances.
+                properties:
+                  count:
+                    description: Number of instances that exist.
+                    minimum: 0.0
+                    type: integer
+                  lastNumber:
+                    description: Highest number that an instance has had. Numbers are not reused.
+                    minimum: 0.0
+                    type: integer
+                  problem:
+                    description: Problem that keeps the instances from matching the spec.
+                    properties:
+                      message:
+                        description: Description of the problem.
+                        type: string
+                      reason:
+                        description: >-
+                          Cause in CamelCase, for example ImagePullFailed. docs/conditions.md explains
+                          each one.
+                        type: string
+                      since:
+                        description: Time since which the problem has had this reason.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - reason
+                    - since
+                    type: object
+                  progress:
+                    description: "Short description of the current step, for example \"cloning shop-3: 40%\". Absent if there is nothing to do."
+                    type: string
+                  ready:
+                    description: Number of working instances out of spec.instances.count, for example 2/3.
+                    type: string
+                  retainedClaims:
+                    description: |-
+                      PersistentVolumeClaims of removed instances that may hold data which exists nowhere else. Inspect and delete
+                      them. Baton stops replacing instances while there are two.
+                    items:
+                      description: The PersistentVolumeClaim of a removed instance.
+                      properties:
+                        name:
+                          description: Name of the PersistentVolumeClaim.
+                          type: string
+                        reason:
+                          description: Reason why the claim was kept.
+                          type: string
+                      required:
+                      - name
+                      - reason
+                      type: object
+                    type: array
+                  revision:
+                    description: >-
+                      Name of the entry of revisions that matches the spec. Absent until the spec has
+                      passed validation.
+                    type: string
+                  revisions:
+                    description: >-
+                      The versions of spec.instances that are in use. A deleted pod is recreated from
+                      its instance's revision.
+                    items:
+                      description: One version of the settings that a rolling update changes.
+                      properties:
+                        config:
+                          additionalProperties:
+                            type: string
+                          description: MySQL options, including the derived innodb_buffer_pool_size.
+                          type: object
+                        image:
+                          description: MySQL image.
+                          type: string
+                        name:
+                          description: Hash of all settings.
+                          type: string
+                        podHash:
+                          description: "Hash of the settings that require a new pod: image, resources, PodTemplate and restart request."
+                          type: string
+                        resources:
+                          description: Resources of the MySQL container.
+                          properties:
+                            limits:
+                              additionalProperties:
+                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-int-or-string: true
+                              description: |-
+                                Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                                follows the memory limit, or else the memory request.
+                              maxProperties: 16
+                              type: object
+                            requests:
+                              additionalProperties:
+                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-int-or-string: true
+                              description: "Requests by resource name, for example cpu: 2."
+                              maxProperties: 16
+                              type: object
+                          type: object
+                        restart:
+                          description: Value of the annotation mysql.baton.dev/restart.
+                          type: string
+                        version:
+                          description: MySQL version in the image, once it is known.
+                          type: string
+                      required:
+                      - image
+                      - name
+                      - podHash
+                      - resources
+                      type: object
+                    type: array
+                  selector:
+                    description: Label selector of the instances' pods.
+                    type: string
+                  updated:
+                    description: Number of instances that match the spec.
+                    minimum: 0.0
+                    type: integer
+                required:
+                - count
+                - lastNumber
+                - ready
+                - selector
+                - updated
+                type: object
               semiSync:
                 description: |-
                   Semi-sync configuration that Baton manages under spec.durability.mode SemiSync. A replica is listed here before
@@ -1976,10 +2352,18 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: >-
+            with spec.instances, metadata.name must start with a letter, contain no dots
+            and have at most 48 characters, because it is the name of a Service
+          rule: "!has(self.spec.instances) || self.metadata.name.matches('^[a-z]([-a-z0-9]{0,46}[a-z0-9])?$')"
+        - message: >-
             metadata.name must not be longer than 52 characters, because it is part of the
             names of Services, MysqlFailovers and Jobs
           rule: self.metadata.name.size() <= 52
     served: true
     storage: true
     subresources:
+      scale:
+        labelSelectorPath: .status.rollout.selector
+        specReplicasPath: .spec.instances.count
+        statusReplicasPath: .status.rollout.count
       status: {}

@@ -105,6 +105,14 @@ spec:
     - jsonPath: .status.lastFailover.time
       name: Last-Failover
       type: date
+    - description: Number of working instances, out of spec.instances.count
+      jsonPath: .status.rollout.ready
+      name: Instances
+      type: string
+    - description: Current step of creating, scaling or updating the instances
+      jsonPath: .status.rollout.progress
+      name: Progress
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -112,8 +120,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          A MySQL replication cluster that Baton monitors and keeps writable by failing
-          over when the primary fails.
+          A MySQL replication cluster that Baton keeps writable by failing over when the
+          primary fails. Baton creates the servers (instances), manages existing ones
+          (servers or podSelector), or both.
         properties:
           spec:
             description: Configuration of one MySQL replication cluster.
@@ -132,7 +141,9 @@ spec:
                     start and end with a letter or digit
                   rule: self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')
               credentials:
-                description: MySQL accounts for Baton's connections and for replication.
+                description: |-
+                  MySQL accounts for Baton's connections and for replication. Required with servers or podSelector. With instances
+                  alone, Baton generates the accounts.
                 properties:
                   secretName:
                     description: |-
@@ -150,8 +161,6 @@ spec:
                 type: object
               detection:
                 default:
-                  replicationSettings: Report
-                  tier: Standard
                   writeCanary: "Off"
                 description: "Failure detection settings: probe intervals, timeouts and replication heartbeats."
                 properties:
@@ -173,11 +182,10 @@ spec:
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
                         duration('100ms') && duration(self) <= duration('60s')
                   replicationSettings:
-                    default: Report
                     description: |-
-                      Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+                      Handling of replica settings that delay the detection of a hung primary. Report: Baton reports them as
                       DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
-                      the primary's replicas.
+                      the primary's replicas. Default: Report, or Enforce with instances alone.
                     enum:
                     - Report
                     - Enforce
@@ -200,10 +208,10 @@ spec:
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
                         duration('2s') && duration(self) <= duration('10m')
                   tier:
-                    default: Standard
                     description: |-
-                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
-                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
+                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard: probes the primary
+                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout. Default:
+                      Standard, or Fast with instances alone.
                     enum:
                     - Fast
                     - Standard
@@ -288,8 +296,7 @@ spec:
                   rule: >-
                     self.matches('^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?([.][A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?)*[.]?$')
               durability:
-                default:
-                  mode: AsFound
+                default: {}
                 description: >-
                   Semi-synchronous replication settings, which decide whether a confirmed commit
                   survives the loss of the primary.
@@ -302,11 +309,11 @@ spec:
                     minimum: 1.0
                     type: integer
                   mode:
-                    default: AsFound
                     description: |-
-                      AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+                      AsFound: Baton reports what the servers' semi-sync settings guarantee and does not change them.
                       SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
-                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
+                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits. Default: AsFound, or
+                      SemiSync with instances alone and a count above 1. One or two instances with AsFound replicate asynchronously.
                     enum:
                     - AsFound
                     - SemiSync
@@ -322,8 +329,6 @@ spec:
                 x-kubernetes-validations:
                 - message: "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"
                   rule: "!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1"
-                - message: durability.acks and durability.zones require durability.mode SemiSync
-                  rule: self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))
               failover:
                 default:
                   blockPeriod: 1h
@@ -334,8 +339,6 @@ spec:
                   mode: Automatic
                   oldPrimary: Rejoin
                   priority: 0
-                  readOnlyPrimary: DetectOnly
-                  rebuild: Never
                   rebuildTimeout: 1h
                   stalledPrimary: Automatic
                 description: "Failover policy: which failures Baton recovers from automatically, and how it handles the old primary."
@@ -383,7 +386,7 @@ spec:
                     description: |-
                       Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
                       with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
-                      status.quarantined lists commands to save them.
+                      status.quarantined lists commands to save them. An instance then exports them to its own volume.
                     properties:
                       s3:
                         description: >-
@@ -508,21 +511,21 @@ spec:
                     minimum: 0.0
                     type: integer
                   readOnlyPrimary:
-                    default: DetectOnly
                     description: |-
                       Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
                       no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
-                      DetectOnly (default): Baton only reports it.
+                      DetectOnly: Baton only reports it. Default: DetectOnly, or Automatic with instances alone. blockPeriod does not
+                      apply to an instance.
                     enum:
                     - Automatic
                     - DetectOnly
                     type: string
                   rebuild:
-                    default: Never
                     description: |-
-                      Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+                      Handling of an old primary with errant transactions. Never: you rebuild it. Clone: Baton overwrites
                       its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
-                      exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
+                      exported and proven never to have been confirmed to a client. Clone requires oldPrimary Rejoin, and export
+                      unless the server is an instance. Default: Never, or Clone with instances alone.
                     enum:
                     - Never
                     - Clone
@@ -555,11 +558,6 @@ spec:
                     - DetectOnly
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: >-
-                    failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
-                    which exports errant transactions before the clone overwrites them
-                  rule: self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')
               hooks:
                 description: |-
                   Hooks that run as Kubernetes Jobs before or after a failover or switchover. Requires jobs.enabled in the Helm
@@ -974,6 +972,159 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              instances:
+                description: |-
+                  MySQL servers that Baton creates and runs. Beside servers or podSelector, the instances join those servers as
+                  replicas, so that a switchover can move the database into Kubernetes. Requires instances.enabled in the Helm
+                  chart.
+                properties:
+                  certificateSecretName:
+                    description: |-
+                      Name of a Secret in this namespace with the servers' certificate: tls.crt, tls.key and ca.crt. The certificate
+                      must be valid for *.NAME-instances.NAMESPACE.svc. Default: Baton creates a CA and renews the certificate.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  config:
+                    additionalProperties:
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: |-
+                      MySQL options as in the mysqld section of my.cnf, for example max_connections: 500. Baton validates a change,
+                      applies it with SET GLOBAL where MySQL allows that, and otherwise starts a rolling restart. Options that
+                      replication and fencing depend on are refused.
+                    maxProperties: 256
+                    type: object
+                  count:
+                    default: 3
+                    description: |-
+                      Number of servers, from 1 to 32. kubectl scale changes it. One server is not highly available, and two require
+                      an explicit durability.mode. Default: 3.
+                    maximum: 32.0
+                    minimum: 0.0
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        count must be at least 1; to stop all servers and keep their data, set
+                        instances.stopped to true
+                      rule: self >= 1
+                  image:
+                    description: |-
+                      Image with MySQL 8.0.27 or newer, for example mysql:8.4. It needs mysqld and the clone and semi-sync plugins.
+                      Its entrypoint and configuration files are not used. A change starts a rolling update.
+                    maxLength: 512
+                    minLength: 1
+                    pattern: ^\S+$
+                    type: string
+                  podTemplateName:
+                    description: |-
+                      Name of a PodTemplate in this namespace that the pods are based on, for scheduling, sidecars, labels and image
+                      pull Secrets. A change of the PodTemplate starts a rolling update.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  replaceAfter:
+                    default: 30m
+                    description: |-
+                      Time for which a replica must be unreachable before Baton replaces it with a new one. Its volume is kept.
+                      Default: 30m.
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                    - message: replaceAfter must be at least 10s
+                      rule: >-
+                        self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                        duration('10s')
+                  resources:
+                    description: |-
+                      CPU and memory of each server. A change starts a rolling update. Default: requests of 100m CPU and 512Mi of
+                      memory.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: |-
+                          Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                          follows the memory limit, or else the memory request.
+                        maxProperties: 16
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: "Requests by resource name, for example cpu: 2."
+                        maxProperties: 16
+                        type: object
+                    type: object
+                  stopped:
+                    default: false
+                    description: "If true, Baton shuts the servers down and deletes their pods. The volumes are kept. Default: false."
+                    type: boolean
+                  storage:
+                    description: Persistent volume of each server.
+                    properties:
+                      className:
+                        description: "Name of the StorageClass. After a change, Baton replaces the servers one at a time. Default: the default class."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      growTo:
+                        description: |-
+                          Size up to which Baton expands a volume automatically, by a quarter whenever it is 80 % full. Default: no
+                          automatic expansion.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                      size:
+                        description: |-
+                          Size of each volume, for example 20Gi; at least 512Mi. A larger size expands the volumes. If the StorageClass
+                          cannot do that, or the size is smaller, Baton replaces the servers one at a time.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                      whenDeleted:
+                        default: Retain
+                        description: |-
+                          Retain (default): the volumes and generated Secrets outlive the MysqlCluster, and a new one with the same name
+                          uses them. Delete: they are deleted with it.
+                        enum:
+                        - Retain
+                        - Delete
+                        type: string
+                    required:
+                    - size
+                    type: object
+                  update:
+                    default:
+                      primary: Automatic
+                      surge: false
+                    description: Settings for rolling updates.
+                    properties:
+                      primary:
+                        default: Automatic
+                        description: |-
+                          Automatic (default): after the replicas are updated, Baton switches over and updates the old primary. Manual:
+                          Baton waits until you create a MysqlSwitchover.
+                        enum:
+                        - Automatic
+                        - Manual
+                        type: string
+                      surge:
+                        default: false
+                        description: |-
+                          If true, Baton adds a server for the duration of a rolling restart, so that a failover never has to wait for a
+                          restarting one. Baton always does this if commits would otherwise block. Default: false.
+                        type: boolean
+                    type: object
+                required:
+                - image
+                - storage
+                type: object
               maintenance:
                 description: |-
                   Maintenance windows. Baton does not promote, repair or automatically fail over a server under maintenance. An
@@ -1076,7 +1227,7 @@ spec:
               port:
                 default: 3306
                 description: |-
-                  MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+                  MySQL port of the instances, of the selected pods, of discovered servers that report no port, and of the Services that Baton
                   creates. Does not apply to entries of servers, which have their own port. Default: 3306.
                 maximum: 65535.0
                 minimum: 1.0
@@ -1268,16 +1419,16 @@ spec:
                       Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
                       without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
                       replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
-                      Servers under maintenance are skipped.
+                      Servers under maintenance are skipped. Instances are always repaired.
                     enum:
                     - Report
                     - Repair
                     type: string
                 type: object
               routing:
-                description: >-
-                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the
-                  primary or the replicas.
+                description: |-
+                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
+                  instances alone, the Services NAME and NAME-replicas are the default.
                 properties:
                   consul:
                     description: >-
@@ -1570,7 +1721,8 @@ spec:
                       Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
                       VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
                       under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
-                      TLS settings of another replica.
+                      TLS settings of another replica. With instances alone and no caSecretName, Preferred and Required verify the
+                      certificates as VerifyCA does.
                     enum:
                     - Disabled
                     - Preferred
@@ -1588,12 +1740,32 @@ spec:
                   rule: >-
                     self.mode != 'Disabled' || !(has(self.caSecretName) ||
                     has(self.clientSecretName))
-            required:
-            - credentials
             type: object
             x-kubernetes-validations:
-            - message: exactly one of servers and podSelector must be set
-              rule: has(self.servers) != has(self.podSelector)
+            - message: >-
+                exactly one of servers and podSelector must be set, unless Baton creates all
+                servers (instances)
+              rule: >-
+                has(self.servers) != has(self.podSelector) || has(self.instances) &&
+                !has(self.servers)
+            - message: servers and podSelector require credentials
+              rule: has(self.credentials) || !has(self.servers) && !has(self.podSelector)
+            - message: "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"
+              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)"
+            - message: durability.acks and durability.zones require durability.mode SemiSync
+              rule: "!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 1)"
+            - message: >-
+                with durability.mode SemiSync, instances.count must be greater than
+                durability.acks
+              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count == 1) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)"
+            - message: >-
+                failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
+                which exports errant transactions before the clone overwrites them
+              rule: "!has(self.failover.rebuild) || self.failover.rebuild != 'Clone' || ((has(self.failover.export) || has(self.instances)) && self.failover.oldPrimary == 'Rejoin')"
+            - message: >-
+                port cannot change while instances is set, and instances can be removed only
+                after instances.stopped was set to true
+              rule: "!has(oldSelf.instances) || (has(self.instances) ? self.port == oldSelf.port : oldSelf.instances.stopped)"
             - message: "podSelector must not be empty: it would select every pod of the namespace"
               rule: "!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)"
             - message: at least one server must have a promotion rule other than MustNot
@@ -1653,7 +1825,7 @@ spec:
                   replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
                   automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
                   progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-                  intended effect.
+                  intended effect. UpToDate: all instances work and match the spec.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1714,6 +1886,80 @@ spec:
                   earlier primaries.
                 format: int64
                 type: integer
+              instances:
+                description: The servers that Baton runs (spec.instances).
+                items:
+                  description: State of one server that Baton runs.
+                  properties:
+                    address:
+                      description: Address of the server, as host:port. It changes when the pod is recreated.
+                      type: string
+                    clonePercent:
+                      description: Progress of the running clone in percent, in steps of 5.
+                      minimum: 0.0
+                      type: integer
+                    membership:
+                      description: |-
+                        Pending: not part of the replication topology. Joining: catching up; it serves no reads and cannot be promoted.
+                        Member: a full member. Leaving: being removed; it serves no reads and cannot be promoted.
+                      enum:
+                      - Pending
+                      - Joining
+                      - Member
+                      - Leaving
+                      type: string
+                    name:
+                      description: Name of the instance, its pod and its PersistentVolumeClaim.
+                      type: string
+                    problem:
+                      description: Reason why the instance does not work, if any.
+                      properties:
+                        message:
+                          description: Description of the problem.
+                          type: string
+                        reason:
+                          description: >-
+                            Cause in CamelCase, for example ImagePullFailed. docs/conditions.md explains
+                            each one.
+                          type: string
+                        since:
+                          description: Time since which the problem has had this reason.
+                          format: date-time
+                          type: string
+                      required:
+                      - message
+                      - reason
+                      - since
+                      type: object
+                    revision:
+                      description: >-
+                        Name of the entry of rollout.revisions that the instance runs or is being
+                        updated to.
+                      type: string
+                    role:
+                      description: >-
+                        Primary or Replica. Absent if the instance is not part of the replication
+                        topology.
+                      type: string
+                    state:
+                      description: "Current activity: Pending, Initializing, Cloning, Starting, CatchingUp, Running, Stopping, Stopped or Failed."
+                      type: string
+                    version:
+                      description: MySQL version that last ran on the volume. Absent until the instance has data.
+                      type: string
+                    volumeUsedPercent:
+                      description: Used part of the volume in percent, rounded down to a multiple of 5.
+                      minimum: 0.0
+                      type: integer
+                  required:
+                  - membership
+                  - name
+                  - state
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               lastFailover:
                 description: Summary of the most recent failover or switchover.
                 properties:
@@ -1847,7 +2093,9 @@ spec:
                       description: Progress of exporting the errant transactions, if spec.failover.export is set.
                       properties:
                         job:
-                          description: Name of the export Job. To retry a failed export, delete the Job.
+                          description: |-
+                            Name of the export Job. To retry a failed export, delete the Job. An instance exports to its own volume
+                            without a Job, and this name then only identifies the export.
                           type: string
                         message:
                           description: Error message of a failed export.
@@ -1948,6 +2196,134 @@ spec:
                   Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
                   second rebuild for the same failover.
                 type: string
+              rollout:
+                description: Progress of creating, scaling and updating the instances.
+                properties:
+                  count:
+                    description: Number of instances that exist.
+                    minimum: 0.0
+                    type: integer
+                  lastNumber:
+                    description: Highest number that an instance has had. Numbers are not reused.
+                    minimum: 0.0
+                    type: integer
+                  problem:
+                    description: Problem that keeps the instances from matching the spec.
+                    properties:
+                      message:
+                        description: Description of the problem.
+                        type: string
+                      reason:
+                        description: >-
+                          Cause in CamelCase, for example ImagePullFailed. docs/conditions.md explains
+                          each one.
+                        type: string
+                      since:
+                        description: Time since which the problem has had this reason.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - reason
+                    - since
+                    type: object
+                  progress:
+                    description: "Short description of the current step, for example \"cloning shop-3: 40%\". Absent if there is nothing to do."
+                    type: string
+                  ready:
+                    description: Number of working instances out of spec.instances.count, for example 2/3.
+                    type: string
+                  retainedClaims:
+                    description: |-
+                      PersistentVolumeClaims of removed instances that may hold data which exists nowhere else. Inspect and delete
+                      them. Baton stops replacing instances while there are two.
+                    items:
+                      description: The PersistentVolumeClaim of a removed instance.
+                      properties:
+                        name:
+                          description: Name of the PersistentVolumeClaim.
+                          type: string
+                        reason:
+                          description: Reason why the claim was kept.
+                          type: string
+                      required:
+                      - name
+                      - reason
+                      type: object
+                    type: array
+                  revision:
+                    description: >-
+                      Name of the entry of revisions that matches the spec. Absent until the spec has
+                      passed validation.
+                    type: string
+                  revisions:
+                    description: >-
+                      The versions of spec.instances that are in use. A deleted pod is recreated from
+                      its instance's revision.
+                    items:
+                      description: One version of the settings that a rolling update changes.
+                      properties:
+                        config:
+                          additionalProperties:
+                            type: string
+                          description: MySQL options, including the derived innodb_buffer_pool_size.
+                          type: object
+                        image:
+                          description: MySQL image.
+                          type: string
+                        name:
+                          description: Hash of all settings.
+                          type: string
+                        podHash:
+                          description: "Hash of the settings that require a new pod: image, resources, PodTemplate and restart request."
+                          type: string
+                        resources:
+                          description: Resources of the MySQL container.
+                          properties:
+                            limits:
+                              additionalProperties:
+                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-int-or-string: true
+                              description: |-
+                                Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                                follows the memory limit, or else the memory request.
+                              maxProperties: 16
+                              type: object
+                            requests:
+                              additionalProperties:
+                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-int-or-string: true
+                              description: "Requests by resource name, for example cpu: 2."
+                              maxProperties: 16
+                              type: object
+                          type: object
+                        restart:
+                          description: Value of the annotation mysql.baton.dev/restart.
+                          type: string
+                        version:
+                          description: MySQL version in the image, once it is known.
+                          type: string
+                      required:
+                      - image
+                      - name
+                      - podHash
+                      - resources
+                      type: object
+                    type: array
+                  selector:
+                    description: Label selector of the instances' pods.
+                    type: string
+                  updated:
+                    description: Number of instances that match the spec.
+                    minimum: 0.0
+                    type: integer
+                required:
+                - count
+                - lastNumber
+                - ready
+                - selector
+                - updated
+                type: object
               semiSync:
                 description: |-
                   Semi-sync configuration that Baton manages under spec.durability.mode SemiSync. A replica is listed here before
@@ -2039,9 +2415,190 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: >-
+            with spec.instances, metadata.name must start with a letter, contain no dots
+            and have at most 48 characters, because it is the name of a Service
+          rule: "!has(self.spec.instances) || self.metadata.name.matches('^[a-z]([-a-z0-9]{0,46}[a-z0-9])?$')"
+        - message: >-
             metadata.name must not be longer than 52 characters, because it is part of the
             names of Services, MysqlFailovers and Jobs
           rule: self.metadata.name.size() <= 52
+    served: true
+    storage: true
+    subresources:
+      scale:
+        labelSelectorPath: .status.rollout.selector
+        specReplicasPath: .spec.instances.count
+        statusReplicasPath: .status.rollout.count
+      status: {}
+---
+# Generated by `baton crds`; the fields are explained by `kubectl explain`.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: mysqldatabases.mysql.baton.dev
+spec:
+  group: mysql.baton.dev
+  names:
+    categories:
+    - baton
+    kind: MysqlDatabase
+    plural: mysqldatabases
+    shortNames:
+    - mydb
+    singular: mysqldatabase
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .status.database
+      name: Database
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A database (schema) in a MysqlCluster. Baton creates it if it does not exist.
+        properties:
+          spec:
+            description: The database and its defaults.
+            properties:
+              characterSet:
+                description: |-
+                  Default character set of new tables, for example utf8mb4. A change does not convert existing tables. Default:
+                  the server's for a new database; an existing database keeps its own.
+                maxLength: 32
+                minLength: 1
+                pattern: ^[A-Za-z0-9_]+$
+                type: string
+              clusterName:
+                description: Name of the MysqlCluster in this namespace. Immutable.
+                maxLength: 52
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                type: string
+              collation:
+                description: "Default collation of new tables, for example utf8mb4_bin. Default: that of the character set."
+                maxLength: 64
+                minLength: 1
+                pattern: ^[A-Za-z0-9_]+$
+                type: string
+              name:
+                description: "Name of the database. Immutable. Default: metadata.name."
+                maxLength: 64
+                minLength: 1
+                type: string
+              whenDeleted:
+                default: Retain
+                description: |-
+                  Retain (default): the database outlives this object. Delete: it is dropped with all its tables when this object
+                  is deleted, even if it existed before.
+                enum:
+                - Retain
+                - Delete
+                type: string
+            required:
+            - clusterName
+            type: object
+            x-kubernetes-validations:
+            - message: clusterName is immutable; create a new MysqlDatabase
+              rule: self.clusterName == oldSelf.clusterName
+            - message: name is immutable; create a new MysqlDatabase
+              rule: >-
+                has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name ==
+                oldSelf.name)
+          status:
+            description: State of the database.
+            properties:
+              conditions:
+                description: |-
+                  Ready (the database matches the spec), Reconciling (Baton is waiting, usually for the cluster) and Stalled (an
+                  error needs your attention; see the message).
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              database:
+                description: Name of the database.
+                type: string
+              observedGeneration:
+                description: Value of metadata.generation that this status reflects.
+                format: int64
+                type: integer
+              origin:
+                description: How an account or a database came to be managed by Baton.
+                enum:
+                - Created
+                - Adopted
+                type: string
+            type: object
+        required:
+        - spec
+        title: MysqlDatabase
+        type: object
+        x-kubernetes-validations:
+        - message: >-
+            MySQL limits a database name to 64 characters; shorten metadata.name or set
+            spec.name
+          rule: has(self.spec.name) || self.metadata.name.size() <= 64
     served: true
     storage: true
     subresources:
@@ -3778,6 +4335,252 @@ spec:
     subresources:
       status: {}
 ---
+# Generated by `baton crds`; the fields are explained by `kubectl explain`.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: mysqlusers.mysql.baton.dev
+spec:
+  group: mysql.baton.dev
+  names:
+    categories:
+    - baton
+    kind: MysqlUser
+    plural: mysqlusers
+    shortNames:
+    - myu
+    singular: mysqluser
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .status.account
+      name: Account
+      type: string
+    - jsonPath: .status.secretName
+      name: Secret
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A MySQL account in a MysqlCluster, with exactly the listed grants and a Secret
+          that an application can mount.
+        properties:
+          spec:
+            description: The account, its grants and its Secret.
+            properties:
+              adopt:
+                description: |-
+                  If true, Baton takes over an account that already exists, and replaces its password and grants. An account with
+                  administrative privileges is never taken over. Default: false.
+                type: boolean
+              clusterName:
+                description: Name of the MysqlCluster in this namespace. Immutable.
+                maxLength: 52
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                type: string
+              grants:
+                description: All privileges of the account. Baton revokes any others.
+                items:
+                  description: Privileges on one database or table.
+                  properties:
+                    database:
+                      description: |-
+                        Name of the database; _ and % are not wildcards. Use "*" for the global privileges PROCESS, REPLICATION CLIENT
+                        and SHOW DATABASES.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    privileges:
+                      description: >-
+                        Privileges as in GRANT, in upper or lower case, for example [SELECT, INSERT] or
+                        [ALL].
+                      items:
+                        maxLength: 256
+                        minLength: 1
+                        type: string
+                      maxItems: 32
+                      minItems: 1
+                      type: array
+                    table:
+                      description: "Name of a table or view, which must exist. Default: the whole database."
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                  required:
+                  - database
+                  - privileges
+                  type: object
+                maxItems: 128
+                type: array
+              host:
+                default: "%"
+                description: |-
+                  Host part of the account: the clients that may log in, for example 10.0.% or 10.0.0.0/255.255.0.0. Immutable.
+                  Default: %, which is any client.
+                maxLength: 255
+                minLength: 1
+                pattern: ^[A-Za-z0-9_.%:/-]+$
+                type: string
+              keepOldPassword:
+                description: |-
+                  Time for which the previous password still works after a change, for example 1h. Needs MySQL 8.0.14 or later.
+                  Default: it stops working at once.
+                maxLength: 20
+                pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                    24h
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+              maxConnections:
+                description: "Maximum number of simultaneous connections to each server (MAX_USER_CONNECTIONS). Default: no limit of its own."
+                maximum: 100000.0
+                minimum: 0.0
+                type: integer
+              name:
+                description: "MySQL user name. Immutable. Default: metadata.name."
+                maxLength: 32
+                minLength: 1
+                pattern: ^[A-Za-z0-9_][A-Za-z0-9_.@$+-]*$
+                type: string
+              requireTls:
+                description: |-
+                  If true, the account can log in only over TLS (REQUIRE SSL). If false, Baton removes any such requirement.
+                  Default: a new account has none, and an existing account keeps its own.
+                type: boolean
+              secretName:
+                description: |-
+                  Name of the Secret in this namespace with the key password. If it does not exist, Baton generates it with the
+                  keys username, password, host, replica-host, port, database, uri and ca.crt. Baton never changes a Secret that it
+                  did not generate. Default: metadata.name.
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                type: string
+              whenDeleted:
+                description: Handling of the data when its resource is deleted.
+                enum:
+                - Retain
+                - Delete
+                type: string
+            required:
+            - clusterName
+            type: object
+            x-kubernetes-validations:
+            - message: clusterName is immutable; create a new MysqlUser
+              rule: self.clusterName == oldSelf.clusterName
+            - message: name is immutable; create a new MysqlUser
+              rule: >-
+                has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name ==
+                oldSelf.name)
+            - message: host is immutable; create a new MysqlUser
+              rule: self.host == oldSelf.host
+          status:
+            description: State of the account.
+            properties:
+              account:
+                description: Name of the account, as user@host.
+                type: string
+              conditions:
+                description: |-
+                  Ready (the account matches the spec and the Secret), Reconciling (Baton is waiting, usually for the cluster) and
+                  Stalled (an error needs your attention; see the message).
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: Value of metadata.generation that this status reflects.
+                format: int64
+                type: integer
+              origin:
+                description: How an account or a database came to be managed by Baton.
+                enum:
+                - Created
+                - Adopted
+                type: string
+              secretName:
+                description: Name of the Secret with the password.
+                type: string
+            type: object
+        required:
+        - spec
+        title: MysqlUser
+        type: object
+        x-kubernetes-validations:
+        - message: >-
+            MySQL limits a user name to 32 characters; shorten metadata.name or set
+            spec.name
+          rule: has(self.spec.name) || self.metadata.name.size() <= 32
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -3795,6 +4598,12 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
     verbs: [get, list, watch]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqldatabases, mysqlusers]
+    verbs: [get, list, watch]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlclusters/scale]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -3811,6 +4620,28 @@ metadata:
 rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlclusters/scale]
+    verbs: [update, patch]
+---
+# A separate role, because a MysqlUser grants access to the data and a MysqlDatabase can drop it. The built-in roles edit
+# and admin have that access anyway: they can read the cluster's Secrets.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: baton-data
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqldatabases, mysqlusers]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4167,6 +4998,46 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: baton-instances
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector: {}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  variables:
+    # A fleet's template is checked too, because the operator copies it into clusters with its own permissions.
+    - name: fleet
+      expression: request.resource.resource == 'mysqlfleets'
+    - name: new
+      expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
+    # Another source gives a fleet other clusters, so its instances count as new.
+    - name: old
+      expression: >-
+        oldObject == null || variables.fleet && dyn(object.spec).source != dyn(oldObject.spec).source
+        ? dyn({}) : variables.fleet ? dyn(oldObject.spec).template : dyn(oldObject.spec)
+    - name: changed
+      expression: >-
+        variables.new.?instances.orValue(null) != null && variables.new.?instances != variables.old.?instances &&
+        (variables.old.?instances.orValue(null) == null ||
+        [variables.new.instances, variables.old.instances].exists(fields, fields.exists(key,
+        !(key in ['count', 'stopped']) && variables.new.instances[?key] != variables.old.instances[?key])))
+  validations:
+    - expression: "!variables.changed"
+      message: "instances run as pods, but the operator has no permission to create pods; upgrade the chart with instances.enabled=true"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: baton-references
   labels:
     app.kubernetes.io/name: baton
@@ -4203,10 +5074,24 @@ spec:
       expression: "variables.fleet ? '*' : ''"
     - name: newSource
       expression: variables.fleet && (oldObject == null || dyn(object.spec).source != dyn(oldObject.spec).source)
+    - name: newInstances
+      expression: >-
+        variables.new.?instances.orValue(null) != null && variables.new.?instances != variables.old.?instances &&
+        (variables.old.?instances.orValue(null) == null ||
+        [variables.new.instances, variables.old.instances].exists(fields, fields.exists(key,
+        !(key in ['count', 'stopped']) && variables.new.instances[?key] != variables.old.instances[?key])))
+    - name: instances
+      expression: "variables.newInstances ? variables.new.instances : dyn({})"
+    # Instances use the account in NAME-operator without naming it. That Secret can be older than the cluster, and open
+    # retained volumes. A fleet's clusters can have any name.
+    - name: generated
+      expression: >-
+        [variables.new, variables.old].all(spec, spec.?instances.orValue(null) == null) ? '' :
+        variables.fleet ? '*' : dyn(object.metadata).name + '-operator'
     # Whether the MySQL account is used with other addresses or for other purposes than before.
     - name: newUse
       expression: >-
-        variables.newSource ||
+        variables.newSource || variables.newInstances ||
         variables.new.?credentials != variables.old.?credentials ||
         variables.new.?tls != variables.old.?tls ||
         variables.new.?podSelector != variables.old.?podSelector ||
@@ -4229,7 +5114,9 @@ spec:
           ? [dyn(object.spec).source.?http.?secretName.orValue(''), dyn(object.spec).source.?sql.?secretName.orValue('')] : []) +
         (variables.newUse
           ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
-             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue('')] : []) +
+             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
+             dyn(variables.generated)] : []) +
+        [variables.instances.?certificateSecretName.orValue('')] +
         (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
           variables.new.?routing.?consul != variables.old.?routing.?consul)
           ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
@@ -4248,6 +5135,7 @@ spec:
       expression: >-
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
+        [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, (
           (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?configMapKeyRef.?name.hasValue(), 'configmaps/' + e.valueFrom.configMapKeyRef.name) +
@@ -4375,10 +5263,41 @@ spec:
       message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all persistentvolumeclaims in the namespace"
       reason: Forbidden
     - expression: >-
+        !variables.references12.exists(r, r.startsWith('podtemplates/')) ||
+        authorizer.group('').resource('podtemplates').namespace(request.namespace).check('get').allowed()
+      message: "this change references more than 12 objects; make it in several steps, or obtain permission to get all podtemplates in the namespace"
+      reason: Forbidden
+    - expression: >-
         !variables.export.?volumeClaimName.hasValue() ||
         authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
       message: "a Job mounts failover.export.volumeClaimName, so setting it requires permission to create Jobs in this namespace"
       reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: baton-users
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector: {}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlusers, mysqldatabases]
+  matchConditions:
+    - name: writes-spec
+      expression: oldObject == null || object.spec != oldObject.spec
+  validations:
+    - expression: "false"
+      message: "the operator does not manage MysqlUsers and MysqlDatabases; upgrade the chart with users.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -4397,6 +5316,20 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  name: baton-instances
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-instances
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
   name: baton-references
   labels:
     app.kubernetes.io/name: baton
@@ -4406,4 +5339,18 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 spec:
   policyName: baton-references
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: baton-users
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-users
   validationActions: [Deny]

@@ -886,3 +886,58 @@ groups:
         not block a failover.
       runbook_url: docs/alerts.md#batonrecovered
       summary: "{{ $labels.cluster }}: A failover, switchover or other recovery succeeded in the last hour."
+  - alert: BatonRolloutBlocked
+    expr: max by (cluster) (baton_instances_problem) > 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      description: Read the UpToDate condition, which names the cause.
+      runbook_url: docs/alerts.md#batonrolloutblocked
+      summary: "{{ $labels.cluster }}: Baton cannot create or update the instances as the spec asks."
+  - alert: BatonTooFewInstances
+    expr: >-
+      max by (cluster) (baton_instances{state="ready"}) < max by (cluster)
+      (baton_instances{state="desired"}) and on (cluster) baton_cluster_condition{type="Ready"}
+      unless on (cluster) baton_instances_stopped == 1 unless on (cluster)
+      changes(baton_instance_clone_progress_percent[15m]) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      description: Find the instance that does not work, and read its problem and its log.
+      runbook_url: docs/alerts.md#batontoofewinstances
+      summary: "{{ $labels.cluster }}: Fewer instances work than spec.instances.count asks for."
+  - alert: BatonVolumeNearlyFull
+    expr: >-
+      max by (cluster, name) (baton_instance_volume_used_bytes /
+      baton_instance_volume_size_bytes) > 0.85
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      description: Raise spec.instances.storage.size, or storage.growTo if it is set.
+      runbook_url: docs/alerts.md#batonvolumenearlyfull
+      summary: "{{ $labels.cluster }}: The volume of an instance is more than 85% full. MySQL stops committing when it is full."
+  - alert: BatonRetainedClaims
+    expr: max by (cluster) (baton_instances_retained_claims) > 0
+    for: 30m
+    labels:
+      severity: warning
+    annotations:
+      description: Save the data that you need, then delete the PersistentVolumeClaim.
+      runbook_url: docs/alerts.md#batonretainedclaims
+      summary: "{{ $labels.cluster }}: Baton kept the volume of a removed instance, because it may hold data that exists nowhere else."
+  - alert: BatonCertificateExpiring
+    expr: >-
+      max by (cluster) (baton_instances_certificate_expiry_timestamp_seconds) -
+      time() < 7 * 86400 unless on (cluster) baton_instances_stopped == 1
+    for: 1h
+    labels:
+      severity: warning
+    annotations:
+      description: >-
+        Renew the Secret in spec.instances.certificateSecretName, or read the UpToDate
+        condition.
+      runbook_url: docs/alerts.md#batoncertificateexpiring
+      summary: "{{ $labels.cluster }}: The certificate of the instances expires in less than 7 days."

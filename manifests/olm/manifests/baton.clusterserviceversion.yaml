@@ -24,6 +24,17 @@ metadata:
         },
         {
           "apiVersion": "mysql.baton.dev/v1alpha1",
+          "kind": "MysqlDatabase",
+          "metadata": {
+            "name": "orders"
+          },
+          "spec": {
+            "characterSet": "utf8mb4",
+            "clusterName": "shop"
+          }
+        },
+        {
+          "apiVersion": "mysql.baton.dev/v1alpha1",
           "kind": "MysqlFailover",
           "metadata": {
             "name": "shop-1"
@@ -146,6 +157,29 @@ metadata:
           "spec": {
             "clusterName": "shop"
           }
+        },
+        {
+          "apiVersion": "mysql.baton.dev/v1alpha1",
+          "kind": "MysqlUser",
+          "metadata": {
+            "name": "orders"
+          },
+          "spec": {
+            "clusterName": "shop",
+            "grants": [
+              {
+                "database": "orders",
+                "privileges": [
+                  "SELECT",
+                  "INSERT",
+                  "UPDATE",
+                  "DELETE"
+                ]
+              }
+            ],
+            "keepOldPassword": "1h",
+            "secretName": "orders-db"
+          }
         }
       ]
     capabilities: Seamless Upgrades
@@ -158,8 +192,9 @@ spec:
   customresourcedefinitions:
     owned:
     - description: >-
-        A MySQL replication cluster that Baton monitors and keeps writable by failing
-        over when the primary fails.
+        A MySQL replication cluster that Baton keeps writable by failing over when the
+        primary fails. Baton creates the servers (instances), manages existing ones
+        (servers or podSelector), or both.
       displayName: MysqlCluster
       kind: MysqlCluster
       name: mysqlclusters.mysql.baton.dev
@@ -198,6 +233,18 @@ spec:
       displayName: MysqlRegistration
       kind: MysqlRegistration
       name: mysqlregistrations.mysql.baton.dev
+      version: v1alpha1
+    - description: >-
+        A MySQL account in a MysqlCluster, with exactly the listed grants and a Secret
+        that an application can mount.
+      displayName: MysqlUser
+      kind: MysqlUser
+      name: mysqlusers.mysql.baton.dev
+      version: v1alpha1
+    - description: A database (schema) in a MysqlCluster. Baton creates it if it does not exist.
+      displayName: MysqlDatabase
+      kind: MysqlDatabase
+      name: mysqldatabases.mysql.baton.dev
       version: v1alpha1
   description: "Discovers the topology of MySQL replication clusters, notices a dead or hung primary, promotes the replica that has every acknowledged write, and routes clients to it. The servers stay yours: machines by address, or pods that others own."
   displayName: Baton

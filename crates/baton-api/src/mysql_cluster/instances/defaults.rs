@@ -99,7 +99,10 @@ mod tests {
 
     #[test]
     fn instances_alone_get_the_lossless_defaults() {
-        assert_eq!(dependent(json!({ "instances": instances(3) })), ["SemiSync", "Fast", "Enforce", "Automatic", "Clone"]);
+        assert_eq!(
+            dependent(json!({ "instances": instances(3) })),
+            ["SemiSync", "Fast", "Enforce", "Automatic", "Clone"]
+        );
         assert_eq!(dependent(json!({ "instances": instances(1) }))[0], "AsFound");
     }
 
