@@ -49,8 +49,8 @@ pub(super) fn submit(manager: &Manager, order: Order) -> bool {
 
 /// Returns when the volume has a data directory.
 pub(super) async fn create_data(manager: &Manager) {
-    let (mut scratch, mut backoff) = (None, BACKOFF.0);
-    while let Err(problem) = attempt(manager, &mut scratch).await {
+    let (mut scratch, mut ordered, mut backoff) = (None, false, BACKOFF.0);
+    while let Err(problem) = attempt(manager, &mut scratch, &mut ordered).await {
         // Flushing the new name can fail after the rename. The data directory must not be created twice.
         if manager.settings.volume().has_data() {
             tracing::warn!(error = problem.message, "failed to flush the name of the new data directory");
@@ -67,8 +67,8 @@ pub(super) async fn create_data(manager: &Manager) {
 }
 
 /// Waits for one order and executes it. `kept` holds the scratch server of the last attempt, which is used again if it
-/// is unchanged.
-async fn attempt(manager: &Manager, kept: &mut Option<Scratch>) -> Result<(), Problem> {
+/// is unchanged. `ordered` is set when the first order arrives.
+async fn attempt(manager: &Manager, kept: &mut Option<Scratch>, ordered: &mut bool) -> Result<(), Problem> {
     let options = options::for_new_data(&options::merge(&Config::new(), &manager.effective_config()));
     if let Some(mut changed) = kept.take_if(|it| it.options != options || !it.process.is_running()) {
         changed.process.kill().await;
@@ -80,13 +80,14 @@ async fn attempt(manager: &Manager, kept: &mut Option<Scratch>) -> Result<(), Pr
     let (sender, receiver) = oneshot::channel();
     manager.update(|state| {
         (state.report.phase, state.waiting) = (Phase::Waiting, Some(sender));
-        // The problem of a clone stays until a clone succeeds. Any other was that of the scratch server.
-        state.report.problem.take_if(|_| state.report.clone.is_none());
+        // The problem of an order stays until an order succeeds. An earlier one was that of the scratch server.
+        state.report.problem.take_if(|_| !*ordered);
     });
     let order = tokio::select! {
         Ok(order) = receiver => order,
         exit = scratch.process.exited() => return Err(scratch.process.problem(&exit.describe("mysqld crashed"))),
     };
+    *ordered = true;
     let volume = manager.settings.volume();
     match order {
         Order::Bootstrap(accounts) => {

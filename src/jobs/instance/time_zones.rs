@@ -34,6 +34,7 @@ async fn execute_output(program: &Path, sql: &mut Sql) -> Result<(), SqlError> {
     command.arg(ZONEINFO).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     let mut child = command.spawn().map_err(failed)?;
     let mut output = BufReader::new(child.stdout.take().ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?);
+    sql.execute("USE mysql").await?;
     let mut batch = String::new();
     loop {
         let ended = output.read_line(&mut batch).await.map_err(failed)? == 0;
