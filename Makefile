@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-instances bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -21,7 +21,7 @@ test-fast: ## Run the tests that need no server and no root
 test: ## Run the gate: linters, and the tests on real servers and Kubernetes (root, Debian 12)
 	dev/test.sh
 
-test-all: ## Run the gate, the version matrix, GitOps tools, installs, the upgrade and a release rehearsal
+test-all: ## Run the gate, all tests of instances, the version matrix, GitOps tools, installs, the upgrade and a release rehearsal
 	dev/test.sh --all
 
 simulate: ## Simulate SEEDS failovers, 1000 by default, each with its own faults (minutes)
@@ -61,6 +61,9 @@ bench-switchover: ## Measure switchovers and their rollback as writers see them,
 	dev/bench-failover.sh --case switchover --server 9.7 --semi-sync --tier standard $(runs)
 	dev/bench-failover.sh --case switchover,rollback --server 5.6 --tier standard $(runs) $(routed)
 	dev/bench-failover.sh --case switchover,rollback --server 9.7 --semi-sync --tier standard $(runs) $(routed)
+
+bench-instances: ## Measure the creation, updates and scaling of instances as writers see them (minutes; root)
+	dev/test.sh benchmark
 
 bench-http: ## Measure the response times of the API and the web UI (a minute)
 	cargo bench --features testing --bench http

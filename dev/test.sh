@@ -13,7 +13,9 @@ cd "$(dirname "$0")/.."
 . dev/test/stages.sh
 
 gate=(build sources oldest offline servers e2e)
-all=("${gate[@]}" matrix newest packages release install upgrade)
+all=("${gate[@]}" instances matrix newest packages release install upgrade)
+# The benchmark runs only when it is named.
+known=("${all[@]}" benchmark)
 
 case "$*" in
   '') stages=("${gate[@]}") ;;
@@ -21,7 +23,7 @@ case "$*" in
   *) stages=("$@") ;;
 esac
 for stage in "${stages[@]}"; do
-  [[ " ${all[*]} " == *" $stage "* ]] || die "unknown stage $stage; expected --all, or names from: ${all[*]}"
+  [[ " ${known[*]} " == *" $stage "* ]] || die "unknown stage $stage; expected --all, or names from: ${known[*]}"
 done
 [ "$(id -u)" = 0 ] || die "the servers and network namespaces of the tests need root; make test-fast does not"
 command -v micromamba >/dev/null || die "the tests need micromamba for MySQL and Kubernetes: https://mamba.readthedocs.io"

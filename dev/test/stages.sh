@@ -7,6 +7,8 @@ servers='package(=baton) & (binary(=mysql) | binary(=operator) | binary(=ui) | b
 pure='package(=baton-core) | package(=baton-engine)'
 # This test freezes its API server for more than a minute, so it uses that of the stage oldest.
 frozen='binary(=operator) & test(without_the_api_server)'
+# The only test of servers that Baton runs that is part of the gate.
+smoke='binary(=instances) & test(/^smoke::/)'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
 # fidelity, Argo CD and krew.
 matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures)::/) | binary(=operator) & test(/^krew::|argo_cd/)'
@@ -36,6 +38,14 @@ node_with() {
   BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
 }
 
+# operator_for_instances IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
+operator_for_instances() {
+  dev/images/load.sh "$@"
+  # The CRDs may remain from the release of tests/e2e.
+  dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace --take-ownership \
+    --set image.tag=dev,replicaCount=2,instances.enabled=true,users.enabled=true --wait --timeout 300s >/dev/null
+}
+
 # Builds the tests once per run and lists them. With that list nextest does not call Cargo, which the linters keep locked.
 compile() {
   [ ! -s "$BATON_TEST_RUN/binaries.json" ] || return 0
@@ -63,7 +73,7 @@ fetch_programs() {
   dev/s3/build.sh
   BATON_KUBERNETES=1.30 dev/kubernetes/build.sh kubernetes
   BATON_KUBERNETES=1.34 dev/kubernetes/build.sh kubernetes etcd coredns runc containerd
-  dev/images/build.sh pause mysql
+  dev/images/build.sh pause mysql mysql-8.4
 }
 
 # Downloads run while Rust compiles.
@@ -85,7 +95,7 @@ stage_sources() {
 }
 
 stage_offline() {
-  nextest "not ($pure | $servers | binary(=e2e))" --test-threads 4 --status-level slow
+  nextest "not ($pure | $servers | binary(=e2e) | binary(=instances))" --test-threads 4 --status-level slow
 }
 
 stage_oldest() {
@@ -103,8 +113,28 @@ stage_servers() {
 }
 
 stage_e2e() {
+  # A filter may select tests of only one of the two runs.
+  local status=0 empty=${NEXTEST_FILTER:+warn}
   node_with e2e 1.34
-  nextest 'binary(=e2e)'
+  nextest 'binary(=e2e)' --no-tests "${empty:-fail}" || status=1
+  dev/helm uninstall baton --namespace baton-demo --ignore-not-found --wait
+  dev/kubectl delete namespace baton-demo --ignore-not-found --wait=false
+  operator_for_instances mysql-8.4
+  nextest "$smoke" --no-tests "${empty:-fail}" || status=1
+  return "$status"
+}
+
+stage_instances() {
+  node_with instances 1.34
+  operator_for_instances mysql-8.0 mysql-8.4
+  nextest "binary(=instances) & not ($smoke)" --success-output final
+}
+
+stage_benchmark() {
+  [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
+  node_with benchmark 1.34 "${BATON_BINARY:-$PWD/target/release/baton}"
+  operator_for_instances mysql-8.4
+  nextest 'binary(=instances) & test(/^benchmark::/)' --run-ignored all --no-capture
 }
 
 stage_matrix() {

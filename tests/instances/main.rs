@@ -1,0 +1,8 @@
+//! Tests of the servers that Baton runs, on real pods and volumes. `dev/test.sh instances` starts a node, installs the
+//! operator and runs them. The gate runs only `smoke`.
+//!
+//! Each test has its own namespace and cluster. Starting a cluster is expensive, so a test is a chain of cases.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, missing_docs, unreachable_pub)]
+
+mod fixture;
+mod smoke;
