@@ -49,7 +49,7 @@ impl Consul {
         let policy = json!({ "Name": "baton", "Rules": rules }).to_string();
         // Consul responds to requests before it can store anything, so wait for a write to succeed.
         let ready = async || Ok(consul.put("acl/policy", &policy).is_ok());
-        eventually("Consul is ready", Duration::from_secs(30), ready).await?;
+        eventually("Consul is ready", Duration::from_secs(120), ready).await?;
         let token = json!({ "SecretID": TOKEN, "Policies": [{ "Name": "baton" }] });
         consul.put("acl/token", &token.to_string())?;
         Ok(Some(consul))

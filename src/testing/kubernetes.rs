@@ -2,8 +2,10 @@
 //! plain JSON, as a user would write them, so that a mistake in the operator's Rust types cannot go unnoticed.
 
 use std::{
-    io,
+    io::{self, Write},
     path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    thread,
     time::Duration,
 };
 
@@ -23,11 +25,15 @@ use crate::core::model::id::ServerAddr;
 /// API group of Baton's resources.
 const GROUP: &str = "mysql.baton.dev";
 /// Timeout for the API server to start serving a new CRD.
-const SERVED_DEADLINE: Duration = Duration::from_secs(20);
+const SERVED_DEADLINE: Duration = Duration::from_secs(120);
 /// Label with the checksum of the file from which a CRD was installed.
 const CHECKSUM_LABEL: &str = "tests.baton.dev/checksum";
 /// Field manager of the objects that tests apply.
 const FIELD_MANAGER: &str = "baton-tests";
+/// Exit code of an operator that has lost its Lease.
+const LOST_LEASE: i32 = 3;
+/// Number of log lines in a failure message.
+const REPORTED_LINES: usize = 40;
 
 /// Error from the API server or the operator process.
 #[derive(Debug, thiserror::Error)]
@@ -105,6 +111,8 @@ impl Kubernetes {
         kubernetes.served("MysqlSwitchover").await?;
         kubernetes.served("MysqlOperation").await?;
         kubernetes.served("MysqlRegistration").await?;
+        kubernetes.served("MysqlUser").await?;
+        kubernetes.served("MysqlDatabase").await?;
         Ok(kubernetes)
     }
 
@@ -313,8 +321,35 @@ pub fn condition(object: &DynamicObject, kind: &str) -> bool {
 /// A running operator process. Killed when dropped.
 #[derive(Debug)]
 pub struct Operator {
-    process: Process,
+    running: Arc<Mutex<Running>>,
     log: PathBuf,
+}
+
+/// The current process of an [`Operator`], and what is needed to start the next one.
+#[derive(Debug)]
+struct Running {
+    process: Process,
+    /// Arguments of `env`.
+    args: Vec<String>,
+    restarts: u32,
+}
+
+fn lock(running: &Mutex<Running>) -> MutexGuard<'_, Running> {
+    running.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Restarts the process whenever it has lost its Lease, until its [`Operator`] is dropped.
+fn supervise(running: &Weak<Mutex<Running>>, log: &Path) -> io::Result<()> {
+    loop {
+        thread::sleep(Duration::from_millis(200));
+        let Some(running) = running.upgrade() else { return Ok(()) };
+        let mut running = lock(&running);
+        if running.process.exit_code() == Some(LOST_LEASE) {
+            running.process = Process::start("env", &running.args, log)?;
+            running.restarts += 1;
+            writeln!(io::stderr(), "restarted the operator, which had lost its Lease")?;
+        }
+    }
 }
 
 impl Operator {
@@ -346,15 +381,42 @@ impl Operator {
         words.push(program.to_string_lossy().into_owned());
         words.extend_from_slice(args);
         let what = || format!("start {}", program.display());
-        let process = Process::start(&words.remove(0), &words, log);
+        let process = Process::start("env", &words, log);
         let process = process.map_err(|source| KubernetesError::Io { what: what(), source })?;
-        Ok(Self { process, log: log.to_owned() })
+        Ok(Self { running: Arc::new(Mutex::new(Running { process, args: words, restarts: 0 })), log: log.to_owned() })
+    }
+
+    /// Restarts the operator whenever it exits because it lost its Lease, as a kubelet would. A stall of the machine is
+    /// enough to cause that. Any other exit is final. All processes append to the same log.
+    pub fn restart_on_lost_lease(&self) {
+        let (running, log) = (Arc::downgrade(&self.running), self.log.clone());
+        thread::spawn(move || {
+            if let Err(error) = supervise(&running, &log) {
+                drop(writeln!(io::stderr(), "failed to restart the operator: {error}"));
+            }
+        });
+    }
+
+    /// Returns the state of the process and the end of its log, for failure messages. The newest line comes first,
+    /// because CI truncates long output.
+    #[must_use]
+    pub fn report(&self) -> String {
+        let mut running = lock(&self.running);
+        let state = match (running.process.is_running(), running.process.exit_code()) {
+            (true, _) => "is running".to_owned(),
+            (false, Some(code)) => format!("HAS EXITED with code {code}"),
+            (false, None) => "WAS KILLED by a signal".to_owned(),
+        };
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let lines: Vec<_> = log.lines().rev().take(REPORTED_LINES).collect();
+        let (now, restarts, lines) = (jiff::Timestamp::now(), running.restarts, lines.join("\n"));
+        format!("the operator {state} at {now}; restarts after a lost Lease: {restarts}; log, newest first:\n{lines}")
     }
 
     /// Returns the process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
-        self.process.pid()
+        lock(&self.running).process.pid()
     }
 
     /// Sends a signal to the process.
@@ -362,23 +424,23 @@ impl Operator {
     /// # Errors
     /// Fails if the process has exited.
     pub fn signal(&mut self, signal: super::process::Signal) -> io::Result<()> {
-        self.process.signal(signal)
+        lock(&self.running).process.signal(signal)
     }
 
     /// Waits for the process to exit and returns its exit code. Returns `None` if it is still running after `bound` or
     /// was killed by a signal.
     pub async fn ended(&mut self, bound: Duration) -> Option<i32> {
         let started = Instant::now();
-        while self.process.is_running() && started.elapsed() < bound {
+        while self.is_running() && started.elapsed() < bound {
             sleep(Duration::from_millis(20)).await;
         }
-        self.process.exit_code()
+        lock(&self.running).process.exit_code()
     }
 
     /// Checks whether the process is running.
     #[must_use]
     pub fn is_running(&mut self) -> bool {
-        self.process.is_running()
+        lock(&self.running).process.is_running()
     }
 
     /// Returns the path of the log file.

@@ -72,7 +72,7 @@ impl NameServer {
         let program = Path::new(program.trim()).join("knotd");
         let process = Process::start(&program.to_string_lossy(), &args, Path::new(&path("log")))?;
         let answers = async || Ok(TcpStream::connect((host, port)).await.is_ok());
-        eventually("the DNS server accepts connections", Duration::from_secs(20), answers).await?;
+        eventually("the DNS server accepts connections", Duration::from_secs(120), answers).await?;
         Ok(Self { addr: format!("{host}:{port}"), control, folder, _process: process })
     }
 

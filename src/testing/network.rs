@@ -19,7 +19,7 @@ use super::process::{Process, run};
 /// Environment variable that [`enter_own_namespace`] sets for the test that it reruns in a new namespace.
 const ENTERED: &str = "BATON_TEST_NAMESPACE";
 /// Timeout for creating a namespace.
-const NAMESPACE_DEADLINE: Duration = Duration::from_secs(10);
+const NAMESPACE_DEADLINE: Duration = Duration::from_secs(120);
 /// Last octet of the test process's address in every network.
 const OUTSIDE: u8 = 254;
 /// Number of networks that this process has created. Used to choose link names and subnets.

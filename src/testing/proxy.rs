@@ -96,6 +96,6 @@ impl Proxy {
             }
             Ok(all)
         };
-        eventually("HAProxy accepts connections", Duration::from_secs(20), answers).await
+        eventually("HAProxy accepts connections", Duration::from_secs(120), answers).await
     }
 }

@@ -51,7 +51,7 @@ impl Router {
             ["--mount", "sh", "-c", ASKING, "sh", &path("resolv.conf"), &launcher, "--config", &path("router.conf")];
         let process = Process::start("unshare", &args.map(str::to_owned), Path::new(&path("log")))?;
         let answers = async || Ok(TcpStream::connect(addr.to_string()).await.is_ok());
-        eventually("MySQL Router accepts connections", Duration::from_secs(20), answers).await?;
+        eventually("MySQL Router accepts connections", Duration::from_secs(120), answers).await?;
         Ok(Self { addr, _folder: folder, _process: process })
     }
 }

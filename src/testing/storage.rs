@@ -51,7 +51,7 @@ impl Storage {
         let args: Vec<_> = args.iter().chain(&backend).map(|arg| (*arg).to_owned()).collect();
         let process = Process::start(&program.to_string_lossy(), &args, Path::new(&path("log")))?;
         let answers = async || Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
-        eventually("the S3 service accepts connections", Duration::from_secs(20), answers).await?;
+        eventually("the S3 service accepts connections", Duration::from_secs(120), answers).await?;
         Ok(Self { port, folder, _process: process })
     }
 

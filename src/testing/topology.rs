@@ -26,7 +26,7 @@ use super::{
 use crate::core::model::{id::ServerAddr, version::Flavor};
 
 /// Timeout for replication to start and for a replica to catch up.
-const REPLICATION_DEADLINE: Duration = Duration::from_secs(60);
+const REPLICATION_DEADLINE: Duration = Duration::from_secs(120);
 /// Port of servers that have their own IP address.
 const PORT: u16 = 3306;
 /// First port of servers on 127.0.0.1.

@@ -17,7 +17,7 @@ use crate::core::model::id::ServerAddr;
 /// Number of rows that must be confirmed before the fault, and again after a rollback.
 const WARM_UP_ROWS: u64 = 200;
 /// Timeout for the warm-up before the fault.
-const WARM_UP_DEADLINE: Duration = Duration::from_secs(20);
+const WARM_UP_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Fault to inject into the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

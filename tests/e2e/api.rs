@@ -19,7 +19,7 @@ const TLS: &str = "api.tls.secretName=baton-api-tls";
 /// Value of the `app` label on all objects that the test creates outside the chart.
 const LABEL: &str = "api-test";
 /// Timeout for the operators to respond after a Helm upgrade.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Number of failed logins that one operator replica allows a user before throttling.
 const ATTEMPTS: usize = 10;
 /// Script that requests `/api/clusters` using only the tools in the MySQL image. Arguments: the CA certificate, the

@@ -103,11 +103,11 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     run("kubectl", &["create", "--raw", &path, "-f", "-"], &eviction).await;
     let uid = pod["metadata"]["uid"].as_str().unwrap();
     let name = format!("{CLUSTER}-deletion-{}", uid.split('-').next().unwrap());
-    let status = until("the switchover", Duration::from_secs(30), || switchover_succeeded(&name)).await;
+    let status = until("the switchover", TIMEOUT, || switchover_succeeded(&name)).await;
     assert_eq!(read_only(OLD).await, "1", "the old primary must be running and read-only: {status}");
 
     until("the evicted pod to terminate", TIMEOUT, ended).await;
-    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "writes must continue without the evicted pod");
+    assert!(writers.acknowledged(200, TIMEOUT).await, "writes must continue without the evicted pod");
     let after = get(&["mysqlcluster", CLUSTER]).await["status"].clone();
     let epoch = |status: &Value| status["epoch"].as_u64().unwrap_or_default();
     assert_eq!(epoch(&after), epoch(&before) + 1, "expected one switchover and no failover: {after}");

@@ -17,7 +17,7 @@ use super::environment::{Node, SERVICE, cluster, endpoints, get, kubectl, operat
 /// Timeout for another server to become writable.
 const WRITABLE_DEADLINE: Duration = Duration::from_secs(30);
 /// Timeout for the failover to complete.
-const COMPLETE_DEADLINE: Duration = Duration::from_secs(60);
+const COMPLETE_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Starts writers that connect only through the named Service.
 pub async fn writers(service: &str) -> (Writers, Config) {
@@ -25,7 +25,7 @@ pub async fn writers(service: &str) -> (Writers, Config) {
     let address = ServerAddr::new(service["spec"]["clusterIP"].as_str().unwrap(), 3306).unwrap();
     let config = Config { password: "app-password".to_owned(), ..Config::new(vec![address]) };
     let writers = Writers::start(config.clone()).await.unwrap();
-    assert!(writers.acknowledged(200, Duration::from_secs(20)).await, "failed to write 200 rows through the Service");
+    assert!(writers.acknowledged(200, Duration::from_secs(120)).await, "failed to write 200 rows through the Service");
     (writers, config)
 }
 

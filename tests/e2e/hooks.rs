@@ -19,7 +19,7 @@ const TIMEOUT_S: u64 = 20;
 /// Timeout for a switchover: the timeout of a hook that can veto it (docs/hooks.md), plus a margin for a busy machine.
 const OVER: Duration = Duration::from_secs(TIMEOUT_S + 10);
 /// Timeout for a Job's result to be persisted and for an admission policy change to take effect.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Sets a single hook on the cluster and waits until the operator has observed it.
 async fn set_hook(node: &Node, on: &str, policy: &str, job: Value) {

@@ -50,7 +50,7 @@ async fn upgrade_updates_crds_and_settings_without_a_failover() {
         let seconds = lease["spec"]["leaseDurationSeconds"].as_u64();
         if seconds == Some(6) { Ok(()) } else { Err(lease["spec"].to_string()) }
     };
-    until("the Lease of the new tier", Duration::from_secs(60), taken).await;
+    until("the Lease of the new tier", Duration::from_secs(120), taken).await;
     node.healthy().await;
     assert_eq!(identity().await, before);
     for pod in operators().await {

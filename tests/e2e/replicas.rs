@@ -13,7 +13,7 @@ use tokio::{
 use super::environment::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators, until};
 
 /// Timeout for a change of leader.
-pub const LEADER_DEADLINE: Duration = Duration::from_secs(60);
+pub const LEADER_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Returns the first line of `pod`'s metrics that starts with `name`.
 async fn metric(pod: &str, name: &str) -> String {

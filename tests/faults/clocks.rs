@@ -185,7 +185,7 @@ async fn jump_during_promotion(name: String, by_ms: i64) -> anyhow::Result<Repor
     bed.mark_fault("kill");
     bed.server_mut(0).crash()?;
     let frozen = async |bed: &Testbed| Ok(bed.pods[0].is_frozen());
-    bed.until("the leader to freeze before Unfence", Duration::from_secs(10), frozen).await?;
+    bed.until("the leader to freeze before Unfence", TIMEOUT, frozen).await?;
     let froze = Instant::now();
     let record = bed.records().await?.pop().context("no MysqlFailover exists")?;
     let chosen = record["newPrimary"].as_str().context("the MysqlFailover has no newPrimary")?;

@@ -23,7 +23,7 @@ use super::{
 /// Time for which the leader stays frozen. Its Lease expires after 3 s.
 const FROZEN: Duration = Duration::from_secs(6);
 /// Timeout for the leader to reach the failpoint.
-const REACHED: Duration = Duration::from_secs(20);
+const REACHED: Duration = Duration::from_secs(120);
 /// Maximum write pause if the failover was assigned to a Job, which has 10 s to start.
 const JOB_MS: f64 = 18_000.0;
 

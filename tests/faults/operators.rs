@@ -83,7 +83,7 @@ async fn set(name: &str, point: &str) -> anyhow::Result<Testbed> {
 /// Waits until the leader is frozen.
 pub async fn frozen(bed: &Testbed, leader: usize, point: &str) -> anyhow::Result<()> {
     let is_stopped = async |bed: &Testbed| Ok(bed.pods[leader].is_frozen());
-    bed.until(&format!("the leader to freeze at failpoint {point}"), Duration::from_secs(10), is_stopped).await?;
+    bed.until(&format!("the leader to freeze at failpoint {point}"), TIMEOUT, is_stopped).await?;
     Ok(())
 }
 

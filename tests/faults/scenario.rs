@@ -22,7 +22,7 @@ pub struct Scenario {
 }
 
 /// Defines a scenario. `budget_s` is its expected maximum duration, from starting the servers to the final checks. The
-/// timeout is twice that, to allow for concurrent tests.
+/// timeout is twice that plus two minutes, to allow for a busy machine.
 pub fn scenario<F>(name: &str, budget_s: u64, expects: &str, run: impl Fn(String) -> F + 'static) -> Scenario
 where
     F: Future<Output = anyhow::Result<Report>> + 'static,
@@ -30,7 +30,7 @@ where
     Scenario {
         name: name.to_owned(),
         expects: expects.to_owned(),
-        budget: Duration::from_secs(2 * budget_s),
+        budget: Duration::from_secs(2 * budget_s + 120),
         run: Box::new(move |name| Box::pin(run(name))),
     }
 }

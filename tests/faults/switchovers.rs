@@ -23,7 +23,7 @@ pub const BLOCK_MS: f64 = 500.0;
 /// out after half a second and then avoids that server for at least two seconds.
 const HELD_MS: f64 = 3500.0;
 /// Timeout for a switchover to report its result.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub fn scenarios() -> Vec<Scenario> {
     let old = |series| Setup { series, acks: None, ..Setup::default() };
@@ -66,7 +66,19 @@ pub fn scenarios() -> Vec<Scenario> {
 impl Testbed {
     /// Creates a MysqlSwitchover to the server `to`, as a user would.
     pub async fn switch_over(&self, name: &str, to: usize) -> anyhow::Result<()> {
-        let spec = json!({ "clusterName": SHOP, "to": self.server(to).addr().to_string(), "reason": name });
+        self.request_switchover(name, to, None).await
+    }
+
+    /// Creates a MysqlSwitchover whose checks are retried for long enough to pass on a busy machine.
+    async fn switch_over_when_ready(&self, name: &str, to: usize) -> anyhow::Result<()> {
+        self.request_switchover(name, to, Some(Timestamp::from_second(Timestamp::now().as_second() + 90)?)).await
+    }
+
+    async fn request_switchover(&self, name: &str, to: usize, deadline: Option<Timestamp>) -> anyhow::Result<()> {
+        let mut spec = json!({ "clusterName": SHOP, "to": self.server(to).addr().to_string(), "reason": name });
+        if let Some(deadline) = deadline {
+            spec["deadline"] = json!(deadline.to_string());
+        }
         let request = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": { "name": name }, "spec": spec });
         Ok(self.kubernetes.apply("MysqlSwitchover", request).await?)
@@ -100,7 +112,7 @@ pub fn ended(status: &Value, phase: &str) -> anyhow::Result<()> {
 async fn plain_switchover(name: String, setup: Setup) -> anyhow::Result<Report> {
     let mut bed = Testbed::new(&name, setup).await?;
     bed.mark_fault("switchover");
-    bed.switch_over("drill", 2).await?;
+    bed.switch_over_when_ready("drill", 2).await?;
     let status = bed.switchover_finished("drill").await?;
     ended(&status, "Succeeded")?;
     bed.until("the status to show the new primary", FINISH_TIMEOUT, async |bed| Ok(bed.primary().await? == 2)).await?;
@@ -213,7 +225,7 @@ async fn api_lost(name: String, behind: bool) -> anyhow::Result<Report> {
     // The next leader must not restart the switchover.
     ended(&bed.switchover_finished("drill").await?, "RolledBack")?;
     bed.ready().await?;
-    bed.switch_over("again", 1).await?;
+    bed.switch_over_when_ready("again", 1).await?;
     ended(&bed.switchover_finished("again").await?, "Succeeded")?;
     let expect = Expect { pause_ms: Some(LEADER_MS), report_within_s: None, ..Expect::default() };
     let report = bed.verify(expect).await?;

@@ -23,7 +23,7 @@ pub const SHOP: &str = "shop";
 /// Name of the Service that points to the primary.
 const SERVICE: &str = "shop-primary";
 /// Timeout for everything whose duration the scenario does not test.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for which the cluster must be `FailoverReady` before a fault.
 const STEADY: Duration = Duration::from_secs(2);
 

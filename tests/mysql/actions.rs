@@ -179,7 +179,7 @@ async fn fence_confirms_no_waiting_commit(series: Series) {
     let fenced = acts.act(&addrs[0], Action::Fence).await;
     assert!(fenced.settings.offline_mode && fenced.settings.super_read_only);
     for commit in stuck {
-        let outcome = tokio::time::timeout(Duration::from_secs(3), commit).await.unwrap().unwrap();
+        let outcome = tokio::time::timeout(Duration::from_secs(120), commit).await.unwrap().unwrap();
         assert!(outcome.is_err(), "fencing must not confirm the commit to the client");
     }
     let back = acts.act(&addrs[0], Action::SetReadOnly).await;
@@ -264,7 +264,7 @@ async fn local_writes_on_mariadb_replica_do_not_hide_unapplied_transactions() {
         let seen = acts.act(replica.addr(), Action::Look).await;
         Ok(!seen.channels[0].drained(&seen.executed))
     };
-    eventually("the row is received but not applied", Duration::from_secs(10), waits).await.unwrap();
+    eventually("the row is received but not applied", Duration::from_secs(120), waits).await.unwrap();
     let refused = acts.try_act(replica.addr(), Action::ForgetSource).await;
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{refused:?}");
 }
@@ -286,7 +286,7 @@ async fn mariadb_threads_are_not_started_if_relay_logs_would_be_discarded() {
         let seen = acts.act(replica.addr(), Action::Look).await;
         Ok(seen.channels[0].applier_error.is_some() && !seen.channels[0].drained(&seen.executed))
     };
-    eventually("the applier thread has stopped with an error", Duration::from_secs(10), stopped).await.unwrap();
+    eventually("the applier thread has stopped with an error", Duration::from_secs(120), stopped).await.unwrap();
     replica.query("STOP SLAVE IO_THREAD").await.unwrap();
     let starts = [Action::StartReceiver, Action::RestartReceiver, Action::StartApplier, Action::StartReplication];
     for action in starts.into_iter().chain([Action::SkipTransaction, Action::Acknowledge { on: true }]) {

@@ -91,7 +91,7 @@ async fn long_running_writes_and_table_locks_are_reported(series: Series) {
     let found = async |wanted: HolderKind| {
         let found =
             async || Ok(holders(server, "baton").await.iter().any(|one| one.kind == wanted && one.seconds >= 2));
-        eventually("the probe reports the session", Duration::from_secs(20), found).await.unwrap();
+        eventually("the probe reports the session", Duration::from_secs(120), found).await.unwrap();
     };
     tokio::select! {
         done = server.query("INSERT INTO app.t SELECT SLEEP(30)") => panic!("{series:?}: {done:?}"),
@@ -126,7 +126,7 @@ async fn long_uncommitted_transactions_are_reported(series: Series) {
     let _reader = begin("SELECT * FROM app.t").await;
     let mut batch = begin("INSERT INTO app.t VALUES (1)").await;
     let found = async || Ok(!holders(server, "least").await.is_empty());
-    eventually("the probe reports the session", Duration::from_secs(20), found).await.unwrap();
+    eventually("the probe reports the session", Duration::from_secs(120), found).await.unwrap();
     let found = holders(server, "least").await;
     let [Holder { id, seconds: 5..30, kind: HolderKind::Uncommitted }] = found[..] else {
         panic!("{series:?}: {found:?}")

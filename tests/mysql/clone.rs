@@ -69,7 +69,7 @@ async fn stop(server: &mut Server) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), ended).await.expect("mysqld must exit within 20 s");
+    tokio::time::timeout(Duration::from_secs(120), ended).await.expect("mysqld must exit within 120 s");
     server.restart().await.unwrap();
 }
 
@@ -177,7 +177,7 @@ async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     let result = cloner(&topology.servers[0]).await.overwrite(&plan, &options(), LEADER_UNTIL, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
-    eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
+    eventually("mysqld has exited", Duration::from_secs(120), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     let old = &topology.servers[0];
     assert_eq!(old.value("SELECT @@server_uuid").await.unwrap(), uuid);
@@ -332,9 +332,9 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     let result = recipient.overwrite(&plan, &least, LEADER_UNTIL, BUDGET_MS).await;
     assert_eq!(result, Err(CloneError::NotRestarted));
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
-    eventually("mysqld has exited", Duration::from_secs(20), ended).await.unwrap();
+    eventually("mysqld has exited", Duration::from_secs(120), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
     // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
     let joined = async || Ok(progress_of(&topology, &plan).await == CloneProgress::Joined);
-    eventually("the rebuilt server replicates", Duration::from_secs(20), joined).await.unwrap();
+    eventually("the rebuilt server replicates", Duration::from_secs(120), joined).await.unwrap();
 }

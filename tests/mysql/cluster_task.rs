@@ -151,7 +151,7 @@ impl ClusterTask {
     pub(crate) async fn until(&self, what: &str, holds: impl Fn(&ClusterView) -> bool) -> Duration {
         let started = Instant::now();
         while !self.view.borrow().as_ref().is_some_and(&holds) {
-            let late = started.elapsed() > Duration::from_secs(60);
+            let late = started.elapsed() > Duration::from_secs(120);
             assert!(
                 !late,
                 "timed out waiting for the cluster to be {what}: {:#?}\n{:?}",

@@ -44,7 +44,7 @@ async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerA
     let dumps = async |count: &str| {
         let query = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
         let reached = async || Ok(primary.value(query).await? == count);
-        eventually("the expected number of Binlog Dump threads", Duration::from_secs(30), reached).await.unwrap();
+        eventually("the expected number of Binlog Dump threads", Duration::from_secs(120), reached).await.unwrap();
     };
     dumps("1").await;
     assert_eq!(
@@ -59,7 +59,7 @@ async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerA
         primary.query("FLUSH LOGS").await.unwrap();
         Ok(primary.query("SHOW SLAVE HOSTS").await?.is_empty())
     };
-    eventually("the replica has disconnected", Duration::from_secs(30), gone).await.unwrap();
+    eventually("the replica has disconnected", Duration::from_secs(120), gone).await.unwrap();
     dumps("0").await;
     // This client registers without a port.
     let mut reader = Conn::new(servers::options(primary.addr(), Account::Baton)).await.unwrap();

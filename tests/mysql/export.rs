@@ -165,7 +165,7 @@ async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
         old.query(&format!("PURGE BINARY LOGS TO '{last}'")).await?;
         Ok(old.query("SHOW BINARY LOGS").await?.len() == 1)
     };
-    eventually("the old binary logs are purged", Duration::from_secs(20), purged).await.unwrap();
+    eventually("the old binary logs are purged", Duration::from_secs(120), purged).await.unwrap();
     let empty = Folder::new().unwrap();
     let error = save(&order(old.addr(), found, empty.path())).await.unwrap_err();
     assert!(error.to_string().ends_with(&format!("has been purged on {}", old.addr())), "{error}");

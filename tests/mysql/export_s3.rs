@@ -165,7 +165,7 @@ async fn errant_transactions_are_exported_to_object_storage() {
     let folder = Folder::new().unwrap();
     let narrow = job.with("BATON_S3_ENDPOINT", &format!("https://127.0.0.1:{port}"));
     let mut dying = narrow.command(folder.path()).spawn().unwrap();
-    timeout(Duration::from_secs(60), stuck.wait_for(|stuck| *stuck)).await.unwrap().unwrap();
+    timeout(Duration::from_secs(120), stuck.wait_for(|stuck| *stuck)).await.unwrap().unwrap();
     dying.kill().await.unwrap();
     let file = bucket.join(job.place.strip_prefix("s3://saved/").unwrap());
     let manifest = file.with_extension("json");

@@ -85,7 +85,7 @@ async fn wait_for(
 ) -> Duration {
     let started = Instant::now();
     loop {
-        let (_, look) = timeout(Duration::from_secs(10), looks.recv()).await.unwrap().unwrap();
+        let (_, look) = timeout(Duration::from_secs(120), looks.recv()).await.unwrap().unwrap();
         if wanted(&look) {
             return started.elapsed();
         }

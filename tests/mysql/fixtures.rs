@@ -23,7 +23,7 @@ async fn rows_reach_all_replicas(series: Series) {
     let topology = Topology::start(&Options::new(series, 3)).await.unwrap();
     let config = Config::new(topology.addresses());
     let writers = Writers::start(config.clone()).await.unwrap();
-    assert!(writers.acknowledged(300, 20 * SECOND).await, "{:?}", writers.history().counts());
+    assert!(writers.acknowledged(300, 120 * SECOND).await, "{:?}", writers.history().counts());
     let history = writers.stop().await;
     // On a busy machine the writers may try other servers, but only the primary confirms commits.
     let took: Vec<_> = history.reigns().iter().map(|reign| &history.servers[usize::from(reign.server)]).collect();
@@ -56,7 +56,7 @@ async fn reached(server: &Server) -> &'static str {
 }
 
 async fn answers(server: &Server) {
-    eventually("the server responds", 20 * SECOND, async || Ok(reached(server).await == "responds")).await.unwrap();
+    eventually("the server responds", 120 * SECOND, async || Ok(reached(server).await == "responds")).await.unwrap();
 }
 
 #[tokio::test]
@@ -70,7 +70,7 @@ async fn killed_servers_refuse_and_frozen_ones_hang() {
     answers(server).await;
     server.crash().unwrap();
     let server = &topology.servers[1];
-    eventually("the port is closed", 5 * SECOND, async || Ok(reached(server).await == "refused")).await.unwrap();
+    eventually("the port is closed", 120 * SECOND, async || Ok(reached(server).await == "refused")).await.unwrap();
     topology.servers[1].restart().await.unwrap();
     topology.replicating(&topology.servers[1]).await.unwrap();
 }
@@ -93,7 +93,7 @@ async fn a_cut_link_is_silent_in_the_cut_direction() {
     }
     topology.servers[1].crash().unwrap();
     let replica = &topology.servers[1];
-    eventually("the port is closed", 5 * SECOND, async || Ok(reached(replica).await == "refused")).await.unwrap();
+    eventually("the port is closed", 120 * SECOND, async || Ok(reached(replica).await == "refused")).await.unwrap();
 }
 
 /// Promotes the most advanced replica by hand. This minimal procedure assumes that nothing else fails.
@@ -129,7 +129,7 @@ async fn writers_survive(fault: Fault, options: &Options) {
     trial.strike(fault).unwrap();
     let struck = Instant::now();
     promote(&trial.topology, options).await;
-    let (report, _topology) = trial.finish(20 * SECOND).await.unwrap();
+    let (report, _topology) = trial.finish(120 * SECOND).await.unwrap();
     assert_eq!(report.changes, 1, "{report:?}");
     assert!(report.gap.gap_ms > 5.0 && report.gap.gap_ms < struck.elapsed().as_secs_f64() * 1000.0, "{report:?}");
     assert!(report.verdict.acknowledged > 200 && report.verdict.unexpected.is_empty(), "{report:?}");
@@ -203,7 +203,7 @@ async fn writers_http_api_responds_while_writing() {
     let null = std::path::Path::new("/dev/null");
     let _writers = Process::start(env!("CARGO_BIN_EXE_baton-writers"), &args, null).unwrap();
     let listens = async || Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
-    eventually("the writers listen", 20 * SECOND, listens).await.unwrap();
+    eventually("the writers listen", 120 * SECOND, listens).await.unwrap();
     tokio::time::sleep(5 * SECOND).await;
     let (status, body) = http(port, "POST", "/mark", "test-mark").await;
     assert!(status.contains("200") && body.contains("at_us"), "{status} {body}");

@@ -93,7 +93,7 @@ async fn follows(acts: &Acts, replica: &ServerAddr, source: &ServerAddr) {
         channel.source.as_ref() == Some(source) && channel.receiver == Receiver::Running && channel.applier_running
     };
     let follows = async || Ok(acts.act(replica, Action::Look).await.channels.iter().any(running));
-    eventually("the replica replicates from the new primary", Duration::from_secs(10), follows).await.unwrap();
+    eventually("the replica replicates from the new primary", Duration::from_secs(120), follows).await.unwrap();
 }
 
 on_series! {

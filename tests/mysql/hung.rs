@@ -30,7 +30,7 @@ pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Opt
     let id = session.id();
     server.freeze().unwrap();
     let pid = server.pid().unwrap();
-    eventually("the server has stopped", Duration::from_secs(10), async || Ok(has_stopped(pid))).await.unwrap();
+    eventually("the server has stopped", Duration::from_secs(120), async || Ok(has_stopped(pid))).await.unwrap();
     let until = Instant::now() + BUDGET;
     let sent =
         tokio::spawn(
@@ -41,7 +41,7 @@ pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Opt
     let error_kind = sent.await.unwrap().err().map(|error| error.kind);
     let gone = format!("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE id = {id}");
     let read = async || Ok(server.value(&gone).await? == "1");
-    eventually("the server has processed the statement and closed the session", Duration::from_secs(10), read)
+    eventually("the server has processed the statement and closed the session", Duration::from_secs(120), read)
         .await
         .unwrap();
     (server.value("SELECT @@global.read_only").await.unwrap() == "1", error_kind)

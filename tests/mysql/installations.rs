@@ -47,6 +47,30 @@ async fn an_unsupported_authentication_plugin_is_named() {
     assert!(error.to_string().contains("sha256_password"), "{error}");
 }
 
+/// The password is not in the cluster's Secret, and no probe has read it yet.
+#[tokio::test]
+async fn first_query_of_a_session_does_not_return_a_channel_password() {
+    const PASSWORD: &str = "only-for-replicas";
+    const BUDGET_MS: u64 = 120_000;
+    let topology = start(Series::Mysql80, 0, Vec::new()).await;
+    let server = &topology.servers[0];
+    // The channel is never started.
+    let channel = format!("SOURCE_HOST='127.0.0.1', SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}'");
+    server.query(&format!("CHANGE REPLICATION SOURCE TO {channel}")).await.unwrap();
+    let view = "SELECT CONCAT('db ', User_password) AS name, Host AS source FROM mysql.slave_master_info";
+    server.query(&format!("CREATE VIEW app.channel AS {view}")).await.unwrap();
+    let query = "SELECT name FROM app.channel";
+    assert_eq!(server.value(query).await.unwrap(), format!("db {PASSWORD}"));
+
+    let reach = Reach { tls: Tls::new(TlsMode::Required, None, None, BTreeMap::new()), ..options() };
+    let mut session =
+        Session::connect(server.addr(), &reach, &ConnectionHints::default(), "baton/act", BUDGET_MS).await.unwrap();
+    let error = session.user_query(query, BUDGET_MS).await.unwrap_err().to_string();
+    assert!(error.contains("discarded because it contains a password") && !error.contains(PASSWORD), "{error}");
+    let harmless = session.user_query("SELECT source FROM app.channel", BUDGET_MS).await.unwrap();
+    assert_eq!(harmless.as_deref(), Some("127.0.0.1"));
+}
+
 #[tokio::test]
 async fn the_documented_grants_inject_a_tagged_gtid() {
     let topology = start(Series::Mysql84, 0, Vec::new()).await;
@@ -105,5 +129,5 @@ async fn a_channel_that_verifies_its_source_is_pointed_at_the_certified_name() {
     acts.act(replica.addr(), Action::Repoint { source: source.addr().clone(), semi_sync: None }).await;
     let connected = "SELECT COUNT(*) FROM performance_schema.threads WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%'";
     let follows = async || Ok(source.value(connected).await? == "1");
-    eventually("the replica has connected to its new source", Duration::from_secs(20), follows).await.unwrap();
+    eventually("the replica has connected to its new source", Duration::from_secs(120), follows).await.unwrap();
 }

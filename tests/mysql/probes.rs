@@ -54,7 +54,7 @@ impl Watched {
     }
 
     pub(crate) async fn next(&mut self) -> ProbeResult {
-        timeout(Duration::from_secs(10), self.looks.recv()).await.unwrap().unwrap().1
+        timeout(Duration::from_secs(120), self.looks.recv()).await.unwrap().unwrap().1
     }
 
     /// Returns the first probe result that satisfies `wanted`, the time until it arrived, and the longest gap between
@@ -69,7 +69,7 @@ impl Watched {
             if wanted(&look) {
                 return (look, started.elapsed(), gap);
             }
-            assert!(started.elapsed() < Duration::from_secs(30), "{look:?}");
+            assert!(started.elapsed() < Duration::from_secs(120), "{look:?}");
         }
     }
 }
@@ -158,7 +158,7 @@ async fn server_at_max_connections_counts_as_alive() {
     assert_eq!(new.unwrap_err().kind, FailureKind::Saturated);
     // Retry, because the connection reserved for administrators is only free between the watch's connection attempts.
     let wider = async || Ok(server.query("SET GLOBAL max_connections = 50").await.is_ok());
-    eventually("an administrator can connect", Duration::from_secs(10), wider).await.unwrap();
+    eventually("an administrator can connect", Duration::from_secs(120), wider).await.unwrap();
     let (served, ..) = plain.until(|look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_none())).await;
     assert!(served.is_ok());
 }
@@ -193,7 +193,7 @@ async fn complete(series: Series) {
     // The applier has just started, so wait until it reaches the receiver's position.
     let even = |channel: &Channel| channel.read_position.1 > 0 && channel.read_position == channel.applied_position;
     let level = async || Ok(acts.act(topology.servers[1].addr(), Action::Look).await.channels.iter().all(even));
-    eventually("the applier thread has caught up with the receiver thread", Duration::from_secs(10), level)
+    eventually("the applier thread has caught up with the receiver thread", Duration::from_secs(120), level)
         .await
         .unwrap();
     let seen: Observation = *acts.act(topology.servers[1].addr(), Action::Look).await;

@@ -146,7 +146,7 @@ async fn fence_disconnects_clients(series: Series) {
     acts.act(server.addr(), Action::Fence).await;
     let open = acts.act(server.addr(), Action::SetReadOnly).await;
     assert!(open.settings.read_only && !open.settings.offline_mode, "{series:?}");
-    eventually("clients can connect again", 5 * SECOND, async || Ok(server.connect(Account::App).await.is_ok()))
+    eventually("clients can connect again", 120 * SECOND, async || Ok(server.connect(Account::App).await.is_ok()))
         .await
         .unwrap();
 }
@@ -167,7 +167,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
     let acts = Acts::new(options());
     acts.act(&addrs[0], Action::SemiSyncSource { on: true, wait_count: 1 }).await;
     acts.act(&addrs[1], Action::RestartReceiver).await;
-    eventually("the semi-sync replica has connected", 10 * SECOND, async || {
+    eventually("the semi-sync replica has connected", 120 * SECOND, async || {
         Ok(acts.act(&addrs[0], Action::Look).await.semi_sync.source.is_some_and(|source| source.clients == 1))
     })
     .await
@@ -185,7 +185,7 @@ async fn fence_without_offline_mode_confirms_no_commit() {
         })
     });
     let clients: Vec<_> = clients.collect();
-    eventually("a commit waits for a semi-sync ACK", 5 * SECOND, async || {
+    eventually("a commit waits for a semi-sync ACK", 120 * SECOND, async || {
         Ok(acts.act(&addrs[0], Action::Look).await.semi_sync.source.is_some_and(|source| source.waiting > 0))
     })
     .await

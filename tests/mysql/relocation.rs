@@ -67,7 +67,7 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
     let died = Instant::now();
     topology.servers[0].query("INSERT INTO app.t VALUES (2)").await.unwrap();
     for replica in &topology.servers[2..] {
-        eventually("the replica has the row that was written after the crash", Duration::from_secs(60), async || {
+        eventually("the replica has the row that was written after the crash", Duration::from_secs(120), async || {
             Ok(replica.value("SELECT COUNT(*) FROM app.t").await? == "2")
         })
         .await
@@ -81,7 +81,7 @@ async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series)
             || follow(view, &addrs[3..], &addrs[0]) && follow(view, &addrs[2..3], &addrs[3])
     })
     .await;
-    eventually("the relocation has finished", Duration::from_secs(30), async || {
+    eventually("the relocation has finished", Duration::from_secs(120), async || {
         Ok(task.world.records.lock().unwrap().iter().all(|record| record.phase.finished()))
     })
     .await

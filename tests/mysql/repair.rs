@@ -49,7 +49,7 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     primary.query("INSERT INTO app.t VALUES (1)").await.unwrap();
     open.query("SET GLOBAL read_only = OFF").await.unwrap();
 
-    eventually("the stopped replica and the writable replica are repaired", Duration::from_secs(60), async || {
+    eventually("the stopped replica and the writable replica are repaired", Duration::from_secs(120), async || {
         let rows = stopped.value("SELECT COUNT(*) FROM app.t").await?;
         let closed = open.value("SELECT @@global.super_read_only").await?;
         Ok((rows.as_str(), closed.as_str()) == ("1", "1"))

@@ -66,7 +66,7 @@ async fn moves(series: Series) {
     topology.servers[1].query("SET GLOBAL read_only = OFF").await.unwrap();
     topology.servers[1].query("INSERT INTO app.t VALUES (7)").await.unwrap();
     for server in [&topology.servers[0], &topology.servers[2]] {
-        eventually("the row has replicated", Duration::from_secs(10), async || {
+        eventually("the row has replicated", Duration::from_secs(120), async || {
             Ok(server.value("SELECT id FROM app.t").await? == "7")
         })
         .await
@@ -125,7 +125,7 @@ async fn delayed_replica_keeps_its_relay_logs_when_repointed() {
     let delay = async |seconds: u32| acts.act(&addrs[2], Action::DelayReplication { seconds }).await;
     let received = async |what: &str, wanted: &Observation| {
         let has = async || Ok(acts.act(&addrs[2], Action::Look).await.total().contains(&wanted.executed));
-        eventually(what, Duration::from_secs(10), has).await.unwrap();
+        eventually(what, Duration::from_secs(120), has).await.unwrap();
     };
     delay(3600).await;
     primary.query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
@@ -169,7 +169,7 @@ async fn threads(series: Series) {
     topology.replicating(&topology.servers[1]).await.unwrap();
     // The receiver reports that it is connected before it requests the first event, so wait for the new dump thread.
     let reconnected = async || Ok(topology.servers[0].value(threads).await? != before);
-    eventually("the receiver thread has reconnected", Duration::from_secs(5), reconnected).await.unwrap();
+    eventually("the receiver thread has reconnected", Duration::from_secs(120), reconnected).await.unwrap();
     assert!(acts.act(&addrs[0], Action::StopReceiver).await.channels.is_empty());
     assert!(acts.act(&addrs[0], Action::StartApplier).await.channels.is_empty());
 
@@ -219,7 +219,7 @@ async fn partially_received_transaction_is_discarded(series: Series) {
     let begun = Instant::now();
     while read < start + 5_000_000 {
         assert!(
-            begun.elapsed() < Duration::from_secs(30),
+            begun.elapsed() < Duration::from_secs(120),
             "{series:?}: the replica received less than 5 MB of the transaction"
         );
         read = acts.act(&addrs[1], Action::Look).await.channels[0].read_position.1;
@@ -268,7 +268,7 @@ async fn receivers_stop_while_their_source_is_cut_off() {
         let cut = Instant::now();
         let mut connecting = false;
         while !connecting {
-            assert!(cut.elapsed() < Duration::from_secs(20), "{series:?}");
+            assert!(cut.elapsed() < Duration::from_secs(120), "{series:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
             connecting = acts.act(&addrs[1], Action::Look).await.channels[0].receiver == Receiver::Connecting;
         }

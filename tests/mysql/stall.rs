@@ -70,7 +70,7 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     let server = server(series, &disk, free_port()).await;
     let (acknowledged, writing) = writer(&server).await;
     let mut watched = Watched::start(server.addr(), options(), pace(100));
-    eventually("the client has committed rows", Duration::from_secs(10), async || {
+    eventually("the client has committed rows", Duration::from_secs(120), async || {
         Ok(acknowledged.load(Ordering::SeqCst) > 20)
     })
     .await
@@ -105,11 +105,9 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     drop(frozen);
     let count = async || server.value("SELECT COUNT(*) FROM app.t").await.unwrap().parse::<u64>().unwrap();
     if series.version().has_offline_mode() {
-        eventually(
-            "the hanging commit completes",
-            Duration::from_secs(10),
-            async || Ok(count().await == confirmed + 1),
-        )
+        eventually("the hanging commit completes", Duration::from_secs(120), async || {
+            Ok(count().await == confirmed + 1)
+        })
         .await
         .unwrap();
         assert_eq!(
@@ -141,7 +139,7 @@ async fn a_canary_shows_a_stall_without_clients() {
         let beat = server.value("SELECT beat FROM baton.canary").await.unwrap_or_default();
         beat.parse::<u64>().unwrap_or_default()
     };
-    eventually("the canary writes", Duration::from_secs(10), async || Ok(beats().await > 1)).await.unwrap();
+    eventually("the canary writes", Duration::from_secs(120), async || Ok(beats().await > 1)).await.unwrap();
     let frozen = disk.freeze().unwrap();
     let mut watched = Watched::start(server.addr(), options(), pace(100));
     drop(watched.until(hang).await);
@@ -154,7 +152,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     assert_eq!(server.value(writing).await.unwrap(), "1");
     drop(frozen);
     let before = beats().await;
-    eventually("the canary writes again", Duration::from_secs(10), async || Ok(beats().await > before)).await.unwrap();
+    eventually("the canary writes again", Duration::from_secs(120), async || Ok(beats().await > before)).await.unwrap();
     second.abort();
     // The canary does not write to a read-only server.
     server.query("SET GLOBAL read_only = ON").await.unwrap();

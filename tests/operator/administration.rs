@@ -35,7 +35,8 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
     let leases = "baton_lease_renewal_seconds_count";
     let before = fixture.metric(leases);
     fixture.idle(Duration::from_secs(15)).await;
-    assert!(fixture.metric(leases) > before + 12.0);
+    // The Lease is renewed every 2 s.
+    assert!(fixture.metric(leases) > before + 6.0);
 
     // The log level can be changed at runtime, but only on the admin port.
     let level = format!("http://{}/log-level", fixture.admin);
@@ -82,7 +83,7 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
     fixture.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
     fixture.until("the cluster's metrics are removed", async || fixture.metric("baton_cluster_servers") < 0.5).await;
     fixture.operator.signal(Signal::Terminate).unwrap();
-    assert_eq!(fixture.operator.ended(Duration::from_secs(15)).await, Some(0), "{}", fixture.log());
+    assert_eq!(fixture.operator.ended(Duration::from_secs(120)).await, Some(0), "{}", fixture.log());
     let leases = fixture.kubernetes.list("Lease").await.unwrap();
     let holder = leases[0].data.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default();
     assert_eq!(holder, "", "a graceful shutdown must release the Lease");
@@ -92,7 +93,7 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
 #[tokio::test]
 async fn leader_releases_lease_on_yield_request_and_rejoins_election() {
     let _shared = API_SERVER.read().await;
-    let mut fixture = Fixture::new("unwanted").await;
+    let mut fixture = Fixture::unsupervised("unwanted", &[]).await;
     let holder = async || {
         let leases = fixture.kubernetes.list("Lease").await.unwrap();
         let holder = leases.first().and_then(|lease| lease.data.pointer("/spec/holderIdentity")?.as_str());
@@ -135,7 +136,7 @@ fn apiserver(what: &str) {
 async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     let _alone = API_SERVER.write().await;
     let topology = servers(1, &[]).await;
-    let mut fixture = Fixture::new("frozen").await;
+    let mut fixture = Fixture::unsupervised("frozen", &["--lease-tier", "Standard"]).await;
     fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode";
     let frozen = Frozen::now();

@@ -42,7 +42,7 @@ async fn start(folder: &Path) -> (String, Process) {
     let log = folder.join("log");
     let process = Process::start(&format!("{}/named", program.trim()), &args, &log).unwrap();
     let running = async || Ok(fs::read_to_string(&log)?.lines().any(|line| line.ends_with(" running")));
-    eventually("BIND", DEADLINE, running).await.unwrap();
+    eventually("BIND", crate::fixture::TIMEOUT, running).await.unwrap();
     (address.to_string(), process)
 }
 

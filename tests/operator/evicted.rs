@@ -113,11 +113,10 @@ async fn pod_deletion_triggers_switchover_and_reads_go_to_healthy_replicas() {
 
     run("kubectl", &["-n", fixture.namespace(), "delete", "pod", "shop-0", "--wait=false"]).unwrap();
     let over = |object: &DynamicObject| object.data["status"]["phase"] == "Succeeded";
-    let bound = Duration::from_secs(40);
     let uid =
         run("kubectl", &["-n", fixture.namespace(), "get", "pod", "shop-0", "-o", "jsonpath={.metadata.uid}"]).unwrap();
     let name = format!("shop-deletion-{}", &uid[..8]);
-    let waited = fixture.kubernetes.wait("MysqlSwitchover", &name, "finished", bound, over).await;
+    let waited = fixture.kubernetes.wait("MysqlSwitchover", &name, "finished", TIMEOUT, over).await;
     let status = waited.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail())).data["status"].clone();
     assert_eq!(status["from"], json!(first.addr().to_string()), "{status:#}");
     assert_eq!(first.value("SELECT @@global.super_read_only").await.unwrap(), "1");

@@ -13,7 +13,9 @@ use baton::testing::{
     series::Series,
     topology::{Options, Place, Topology, free_port},
 };
-use kube::core::DynamicObject;
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{Api, api::PostParams, core::DynamicObject};
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 
@@ -22,7 +24,7 @@ use tokio::sync::RwLock;
 pub static API_SERVER: RwLock<()> = RwLock::const_new(());
 
 /// Generous timeout. Tests print the actual times instead of asserting the targets, because machines differ in speed.
-pub const TIMEOUT: Duration = Duration::from_secs(40);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Name of the file from which the operator reads failpoints.
 const FAILPOINTS: &str = "strikes";
@@ -38,6 +40,8 @@ pub struct Fixture {
     args: Vec<String>,
     folder: Folder,
     starts: u32,
+    /// Whether an operator that has lost its Lease is restarted.
+    supervised: bool,
 }
 
 pub fn root() -> &'static Path {
@@ -53,13 +57,26 @@ pub fn free_address() -> String {
     free_port().unwrap().to_string()
 }
 
+/// Returns the `deadline` for a switchover that must succeed. Without one, a check that fails for 3 s refuses it. It
+/// is earlier than [`TIMEOUT`], so that a failed test shows the refusal.
+pub fn deadline() -> String {
+    Timestamp::from_second(Timestamp::now().as_second() + 90).unwrap().to_string()
+}
+
 impl Fixture {
     pub async fn new(name: &str) -> Self {
         Self::with(name, &[]).await
     }
 
-    /// Starts an operator with the additional arguments `given`.
+    /// Starts an operator with the additional arguments `given`, and restarts it if it loses its Lease.
     pub async fn with(name: &str, given: &[&str]) -> Self {
+        let fixture = Self { supervised: true, ..Self::unsupervised(name, given).await };
+        fixture.operator.restart_on_lost_lease();
+        fixture
+    }
+
+    /// Starts an operator that only the test restarts, for tests of the Lease or of the process itself.
+    pub async fn unsupervised(name: &str, given: &[&str]) -> Self {
         let namespace = format!("input-{name}-{}", std::process::id());
         let kubernetes = Kubernetes::prepare(&root().join("crds"), &namespace).await.expect(
             "hint: dev/kubernetes/up.sh --control-plane, then dev/kubernetes/enter.sh cargo test --features testing --test operator",
@@ -69,15 +86,28 @@ impl Fixture {
         // Listen on all interfaces. The API server proxies to the health port as it does for a pod, and never to a
         // loopback address.
         let health = health.replace("127.0.0.1", "0.0.0.0");
-        // Default to the Standard Lease tier, so that the operator does not lose leadership on a busy machine.
+        // Default to the Relaxed Lease tier, so that the operator does not lose leadership on a busy machine.
         let args = ["operator", "--namespace", &namespace, "--admin-address", &admin];
-        let tier = ["--lease-tier", "Standard"].into_iter().filter(|_| !given.contains(&"--lease-tier"));
+        let tier = ["--lease-tier", "Relaxed"].into_iter().filter(|_| !given.contains(&"--lease-tier"));
         let args = args.into_iter().chain(tier);
         let more = ["--health-address", &health, "--metrics-address", &metrics, "--api-address", &api];
         let args: Vec<String> = args.chain(more).chain(given.iter().copied()).map(str::to_owned).collect();
         let folder = Folder::new().unwrap();
+        create_released_lease(&kubernetes, given).await;
         let operator = start(&args, &namespace, &folder, 0);
-        Self { kubernetes, operator, metrics, health, admin, api, namespace, args, folder, starts: 0 }
+        Self {
+            kubernetes,
+            operator,
+            metrics,
+            health,
+            admin,
+            api,
+            namespace,
+            args,
+            folder,
+            starts: 0,
+            supervised: false,
+        }
     }
 
     /// Returns a runner for the Jobs in this namespace.
@@ -129,6 +159,9 @@ impl Fixture {
     pub fn restart(&mut self) {
         self.starts += 1;
         self.operator = start(&self.args, &self.namespace, &self.folder, self.starts);
+        if self.supervised {
+            self.operator.restart_on_lost_lease();
+        }
     }
 
     /// Waits until condition `kind` of cluster `name` has `status` and `reason`. Prints the elapsed time and returns
@@ -151,8 +184,16 @@ impl Fixture {
         status(&waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())))
     }
 
-    /// Requests a switchover of the cluster `shop` and returns its final status.
-    pub async fn switch_over(&self, name: &str) -> Value {
+    /// Requests a switchover, asserts that it succeeds and returns its status.
+    pub async fn switch_over(&self, name: &str, mut spec: Value) -> Value {
+        spec["deadline"] = json!(deadline());
+        let status = self.ask("MysqlSwitchover", name, spec).await;
+        assert_eq!(status["phase"], "Succeeded", "{status}\n{}", self.log_tail());
+        status
+    }
+
+    /// Requests a switchover of the cluster `shop` that may be refused, and returns its final status.
+    pub async fn try_switchover(&self, name: &str) -> Value {
         self.ask("MysqlSwitchover", name, json!({ "clusterName": "shop" })).await
     }
 
@@ -201,10 +242,9 @@ impl Fixture {
         lines.filter(|line| line["message"] == message).map(|line| line[field].clone()).collect()
     }
 
+    /// Returns whether the operator has exited, and the end of its log with the newest line first.
     pub fn log_tail(&self) -> String {
-        let log = self.log();
-        let lines: Vec<_> = log.lines().collect();
-        lines[lines.len().saturating_sub(40)..].join("\n")
+        self.operator.report()
     }
 
     /// Returns the sum of all metric samples whose line starts with `line`.
@@ -238,6 +278,17 @@ impl Fixture {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
+}
+
+/// Creates the Lease as a graceful shutdown leaves it, so that the operator leads at once. It would wait a whole lease
+/// duration for a Lease that it created itself.
+async fn create_released_lease(kubernetes: &Kubernetes, given: &[&str]) {
+    let value = |flag: &str| given.iter().copied().skip_while(|word| *word != flag).nth(1);
+    let namespace = value("--lease-namespace").unwrap_or(kubernetes.namespace());
+    let metadata = json!({ "name": value("--lease-name").unwrap_or("baton") });
+    let lease = serde_json::from_value(json!({ "metadata": metadata, "spec": { "leaseDurationSeconds": 1 } })).unwrap();
+    let leases = Api::<Lease>::namespaced(kubernetes.client().clone(), namespace);
+    leases.create(&PostParams::default(), &lease).await.unwrap();
 }
 
 fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Operator {

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use super::fixture::{API_SERVER, Fixture, servers};
 
 /// Timeout that allows for the inventory's 10 s polling interval and a busy machine.
-const BOUND: Duration = Duration::from_secs(60);
+const BOUND: Duration = Duration::from_secs(120);
 
 /// Replaces the rows of the inventory table, which is on a server outside all clusters.
 async fn list(inventory: &Topology, rows: &[(&str, &str, u16)]) {

@@ -105,7 +105,7 @@ async fn terminating_namespace_fails_veto_hooks_and_prevents_new_failovers() {
     delete_namespace(&fixture).await;
     let reported =
         |object: &DynamicObject| hook_runs(&object.data["status"]).len() == 2 && hooks_finished(&object.data["status"]);
-    let bound = Duration::from_secs(40);
+    let bound = Duration::from_secs(120);
     let asked = fixture
         .kubernetes
         .wait("MysqlSwitchover", "tonight", "refused, with both hooks finished", bound, reported)

@@ -90,7 +90,8 @@ async fn failover_runs_each_hook_once_and_in_order() {
         shell("ticket", &["PostFailover"], "Ignore", "echo \"no such ticket: $BATON_RECORD\"; exit 3"),
         shell("last", &["PostFailover"], "Ignore", "true"),
     ]);
-    let mut fixture = Fixture::with("hooks", WITH_JOBS).await;
+    // The next leader must take over before the hooks time out.
+    let mut fixture = Fixture::with("hooks", &[WITH_JOBS, &["--lease-tier", "Standard"][..]].concat()).await;
     secret(&fixture, "key", json!({ "Authorization": "Bearer abc\n" })).await;
     // The values end in newlines, as they do when `kubectl create secret --from-file` reads files saved by an editor.
     let (host, port) = (format!("{}\n", platform.addr().host()), format!("{}\n", platform.addr().port()));
@@ -184,7 +185,7 @@ async fn hook_can_veto_a_failover_and_a_switchover() {
     assert!(message.starts_with("vetoed by hook calendar: frozen until monday"), "{record:#}");
     assert_eq!(record["steps"], Value::Null, "the servers must be unchanged: {record:#}");
 
-    let status = fixture.switch_over("tonight").await;
+    let status = fixture.try_switchover("tonight").await;
     assert_eq!(status["phase"], "Refused", "{status:#}");
     let checks = status["checks"].as_array().unwrap();
     let failed: Vec<_> = checks.iter().filter(|check| check["passed"] == false).collect();
@@ -267,8 +268,7 @@ async fn user_input_cannot_inject_into_http_sql_or_shell_hooks() {
     let logs = Folder::new().unwrap();
     let _kubelet = kubelet(&fixture, &logs);
     let asked = json!({ "clusterName": "shop", "requestedBy": who, "reason": why });
-    let status = fixture.ask("MysqlSwitchover", "tonight", asked).await;
-    assert_eq!(status["phase"], "Succeeded", "{status:#}");
+    fixture.switch_over("tonight", asked).await;
     let record = fixture.record("shop-1", "finished running its hooks", hooks_finished).await;
     let outcomes: Vec<_> =
         hook_runs(&record).into_iter().map(|(name, _, outcome)| format!("{name} {outcome}")).collect();

@@ -12,12 +12,12 @@ use baton::testing::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::fixture::{API_SERVER, Fixture, servers};
+use super::fixture::{API_SERVER, Fixture, TIMEOUT, servers};
 
 /// Operator arguments that enable Jobs. The image is never pulled, because there is no node.
 const WITH_JOBS: &[&str] = &["--job-image", "localhost/baton:test"];
-/// Timeout for a Job to be created.
-const CREATED: Duration = Duration::from_secs(40);
+/// The same with an executor lease of 6 s, for tests that wait for it to expire several times.
+const WITH_SHORT_LEASE: &[&str] = &["--job-image", "localhost/baton:test", "--lease-tier", "Standard"];
 
 /// A cluster under load whose primary has been killed.
 struct Lost {
@@ -40,7 +40,7 @@ impl Lost {
         let config =
             Config { writers: 4, rate: 25, read_timeout: Duration::from_secs(3), ..Config::new(topology.addresses()) };
         let writers = Writers::start(config.clone()).await.unwrap();
-        assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
+        assert!(writers.acknowledged(100, TIMEOUT).await);
         writers.mark("kill");
         topology.servers[0].crash().unwrap();
         Self { name: name.to_owned(), topology, writers, config }
@@ -89,11 +89,11 @@ fn done(record: &Value, step: &str) -> usize {
 }
 
 async fn next(jobs: &mut JobRunner, fixture: &Fixture) -> String {
-    jobs.next(CREATED).await.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail()))
+    jobs.next(TIMEOUT).await.unwrap_or_else(|error| panic!("{error}\n{}", fixture.log_tail()))
 }
 
 async fn exit_code(jobs: &mut JobRunner, job: &str) -> Option<i32> {
-    jobs.process(job).unwrap().ended(Duration::from_secs(20)).await
+    jobs.process(job).unwrap().ended(TIMEOUT).await
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn job_executes_a_failover_under_load() {
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0), "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
     assert_eq!((text(&record, "/job/name"), text(&record, "/job/message")), (job.as_str(), ""));
-    assert_eq!(record["claim"]["durationSeconds"], 6);
+    assert_eq!(record["claim"]["durationSeconds"], 15);
     println!("{}", jobs.log(&job));
     for line in [
         "acquired the executor lease; continuing the failover",
@@ -126,7 +126,7 @@ async fn job_executes_a_failover_under_load() {
 #[tokio::test]
 async fn operator_resumes_failover_of_a_crashed_job() {
     let _shared = API_SERVER.read().await;
-    let fixture = Fixture::with("job-dies", WITH_JOBS).await;
+    let fixture = Fixture::with("job-dies", WITH_SHORT_LEASE).await;
     for (name, point) in
         [("early", "KILL before:StopReceiver"), ("claim", "KILL after:Claim"), ("open", "KILL after:Unfence")]
     {
@@ -152,7 +152,7 @@ async fn operator_resumes_failover_of_a_crashed_job() {
 #[tokio::test]
 async fn frozen_job_changes_nothing_when_it_resumes() {
     let _shared = API_SERVER.read().await;
-    let fixture = Fixture::with("job-freezes", WITH_JOBS).await;
+    let fixture = Fixture::with("job-freezes", WITH_SHORT_LEASE).await;
     for (name, point) in [("fenced", "STOP after:StopReceiver"), ("opens", "STOP before:Unfence")] {
         let failpoint = fixture.failpoint(point);
         let mut jobs = fixture.jobs().with(&[&failpoint]);

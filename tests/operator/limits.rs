@@ -107,8 +107,8 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     // This test needs all CPUs, so it excludes other tests.
     let _alone = API_SERVER.write().await;
     let (mut healthy, queried, web) = tokio::join!(servers(1, &[]), servers(0, &[]), web_server());
-    // A debug build, the API server and MySQL share the processors, so a renewal of the Lease can take seconds.
-    let mut fixture = Fixture::with("limits", &["--lease-tier", "Relaxed"]).await;
+    // A restart would reset the peak memory.
+    let mut fixture = Fixture::unsupervised("limits", &[]).await;
     fixture.healthy("shop", &healthy, &json!({ "discovery": { "follow": false } })).await;
     assert_under_limit(&fixture, "with one cluster");
 

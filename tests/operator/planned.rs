@@ -67,7 +67,7 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
 
     wait_until_finished(&fixture, &topology, &done["to"]).await;
     let before = executed(&topology).await;
-    let spec = json!({ "clusterName": "shop", "dryRun": true, "deadline": time(30).to_string() });
+    let spec = json!({ "clusterName": "shop", "dryRun": true, "deadline": time(90).to_string() });
     let tried = fixture.ask("MysqlSwitchover", "tried", spec).await;
     assert_eq!((&tried["phase"], &tried["from"]), (&json!("Succeeded"), &done["to"]), "{tried:#}");
     let checks = tried["checks"].as_array().unwrap();

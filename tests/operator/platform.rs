@@ -158,7 +158,7 @@ impl Stage {
     /// Waits until the DNS name points to `to` and the clients write to a server other than `from` through the proxy.
     async fn moved(&self, clients: Writers, from: &str, to: &str) {
         self.dns_points_to(to).await;
-        let bound = Duration::from_secs(20);
+        let bound = Duration::from_secs(120);
         assert!(clients.written_elsewhere(from, clients.mark("moved"), bound).await.is_some(), "clients follow");
         clients.stop().await;
     }
@@ -205,7 +205,7 @@ impl Stage {
         let [first, second, third] = &self.servers;
         let clients = self.clients(1).await;
         let asked = json!({ "clusterName": "shop", "requestedBy": "ann", "reason": "new kernel" });
-        let status = self.fixture.ask("MysqlSwitchover", "tonight", asked).await;
+        let status = self.fixture.switch_over("tonight", asked).await;
         assert_eq!((&status["phase"], &status["to"]), (&json!("Succeeded"), &json!(second)), "{status:#}");
         self.moved(clients, first, second).await;
         let notifications = [
@@ -231,7 +231,7 @@ impl Stage {
         let jobs = &self.platform.database.servers[0];
         jobs.query("INSERT INTO platform.jobs (cluster, status, log) VALUES ('shop', 3, 'other')").await.unwrap();
         self.platform.at_work(true).await;
-        let status = self.fixture.switch_over("again").await;
+        let status = self.fixture.try_switchover("again").await;
         assert!(status["phase"] == "Refused" && is_at_work(&status), "{status:#}");
         let [over] = self.notifications(3).await;
         assert!(

@@ -75,7 +75,7 @@ async fn left_behind(fixture: &Fixture, topology: &mut Topology) -> String {
         let waits = "SELECT COUNT(*) FROM performance_schema.processlist WHERE STATE LIKE 'Waiting for semi-sync%'";
         Ok(topology.servers[0].value(waits).await? == "1")
     };
-    let waiting = eventually("the commit waits for a semi-sync ACK", Duration::from_secs(10), written).await;
+    let waiting = eventually("the commit waits for a semi-sync ACK", Duration::from_secs(120), written).await;
     topology.servers[0].crash().unwrap();
     for replica in &topology.servers[1..] {
         replica.query("START REPLICA IO_THREAD").await.unwrap();

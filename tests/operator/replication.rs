@@ -143,8 +143,7 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
     let to = shop.server(1).addr().to_string();
     let asked = |dry_run| json!({ "clusterName": "shop", "to": to, "dryRun": dry_run });
 
-    let status = shop.fixture.ask("MysqlSwitchover", "dry", asked(true)).await;
-    assert_eq!(status["phase"], "Succeeded", "{status:#}");
+    let status = shop.fixture.switch_over("dry", asked(true)).await;
     let checks = status["checks"].as_array().unwrap();
     let detail = checks.iter().find(|check| check["name"] == "TargetReplicates").unwrap()["detail"].as_str().unwrap();
     assert!(detail.contains("would first be repointed"), "{detail}");
@@ -155,8 +154,7 @@ async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
         "the servers must be unchanged"
     );
 
-    let status = shop.fixture.ask("MysqlSwitchover", "move", asked(false)).await;
-    assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", shop.fixture.log_tail());
+    let status = shop.fixture.switch_over("move", asked(false)).await;
     assert_eq!(status["to"], json!(to));
 }
 

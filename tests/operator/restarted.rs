@@ -37,7 +37,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     fixture.condition("shop", "Durable", "True", "SemiSync").await;
     let config = Config { writers: 4, rate: 25, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config.clone()).await.unwrap();
-    assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
+    assert!(writers.acknowledged(100, Duration::from_secs(120)).await);
 
     // With the default `readOnlyPrimary: DetectOnly`, the operator only reports the read-only primary.
     all_restart(&mut topology).await;

@@ -1,7 +1,7 @@
 //! Tests routing through a real DNS server, `HAProxy`, MySQL Router and Consul. Clients must follow the primary, and a
 //! failover must not wait for these systems.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use baton::{
     core::model::id::ServerAddr,
@@ -17,7 +17,7 @@ use baton::{
 };
 use serde_json::{Value, json};
 
-use super::fixture::{API_SERVER, Fixture, curl, servers_apart, servers_of};
+use super::fixture::{API_SERVER, Fixture, TIMEOUT, curl, servers_apart, servers_of};
 
 const NAME: &str = "shop.db.example";
 
@@ -59,19 +59,15 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     topology.servers[0].query("CREATE DATABASE asks").await.unwrap();
     topology.servers[0].query("GRANT ALL ON asks.* TO app").await.unwrap();
     let (first, second) = (Writers::start(told.clone()).await.unwrap(), Writers::start(asks.clone()).await.unwrap());
-    assert!(
-        first.acknowledged(100, Duration::from_secs(20)).await
-            && second.acknowledged(100, Duration::from_secs(20)).await
-    );
+    assert!(first.acknowledged(100, TIMEOUT).await && second.acknowledged(100, TIMEOUT).await);
 
     let (old, since) = (topology.servers[0].addr().to_string(), Instant::now());
     let (at_us, at_other_us) = (first.mark("switchover"), second.mark("switchover"));
-    let status = fixture.switch_over("tonight").await;
-    assert_eq!(status["phase"], "Succeeded", "{status:#}");
+    let status = fixture.switch_over("tonight", json!({ "clusterName": "shop" })).await;
     let new = status["to"].as_str().unwrap().to_owned();
     for (writers, at_us, how) in [(&first, at_us, "the operator updates"), (&second, at_other_us, "uses health checks")]
     {
-        let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(20)).await.expect(how);
+        let again = writers.written_elsewhere(&old, at_us, TIMEOUT).await.expect(how);
         println!("a proxy that {how}: first write to the new primary after {} ms", (again - at_us) / 1000);
     }
     points_to(&fixture, &names, new.rsplit_once(':').unwrap().0, since).await;
@@ -91,12 +87,12 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     fixture.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
     let at_us = first.mark("the proxy is back");
     proxy.restart().await.unwrap();
-    assert!(first.written_elsewhere(&new, at_us, Duration::from_secs(20)).await.is_some(), "{}", fixture.log_tail());
+    assert!(first.written_elsewhere(&new, at_us, TIMEOUT).await.is_some(), "{}", fixture.log_tail());
     fixture.condition("shop", "Stalled", "False", "Served").await;
 
     let at = topology.servers.iter().find(|server| server.addr().to_string() == last).unwrap().addr().clone();
     for (writers, config) in [(first, told), (second, asks)] {
-        assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
+        assert!(writers.acknowledged(50, TIMEOUT).await);
         let history = writers.stop().await;
         let lost = check(&config, &at, &history).await.unwrap().lost.len();
         println!("confirmed {}, lost {lost} with asynchronous replication", history.counts().0);
@@ -117,13 +113,10 @@ async fn clients_follow_the_primary_through_mysql_router() {
     let router = Router::start(&format!("{NAME}:{}", old.port()), asked).await.unwrap();
     let config = Config { writers: 2, rate: 25, ..Config::new(vec![router.addr.clone()]) };
     let writers = Writers::start(config).await.unwrap();
-    assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
+    assert!(writers.acknowledged(50, TIMEOUT).await);
     let at_us = writers.mark("the primary dies");
     topology.servers[0].crash().unwrap();
-    let again = writers
-        .written_elsewhere(&old.to_string(), at_us, Duration::from_secs(30))
-        .await
-        .expect("a write to the new primary");
+    let again = writers.written_elsewhere(&old.to_string(), at_us, TIMEOUT).await.expect("a write to the new primary");
     println!("through a router: first write to the new primary after {} ms", (again - at_us) / 1000);
 }
 
@@ -173,7 +166,7 @@ async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     let client = async || {
         let config = Config::new(vec![told.clone()]);
         let writers = Writers::start(Config { writers: 1, ..config }).await.unwrap();
-        writers.acknowledged(1, Duration::from_secs(20)).await
+        writers.acknowledged(1, TIMEOUT).await
     };
     assert!(client().await);
 

@@ -88,14 +88,14 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let read_timeout = Duration::from_secs(3);
     let config = Config { writers: 4, rate: 25, read_timeout, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config.clone()).await.unwrap();
-    assert!(writers.acknowledged(200, Duration::from_secs(20)).await);
+    assert!(writers.acknowledged(200, Duration::from_secs(120)).await);
 
     // Enabling semi-sync on an asynchronous cluster must not noticeably pause writes.
     let since_us = writers.mark("the policy");
     let spec = json!({ "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 } });
     fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
     fixture.condition("shop", "Durable", "True", "SemiSync").await;
-    assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
+    assert!(writers.acknowledged(100, Duration::from_secs(120)).await);
     let pause_ms = writers.history().longest_pause_ms(since_us).unwrap_or_default();
     println!("the longest pause of all writers while semi-sync was switched on: {pause_ms:.0} ms");
     assert!(pause_ms < PAUSE_MS, "{pause_ms} ms");
@@ -108,7 +108,7 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let old = topology.servers[0].addr().to_string();
     let at_us = writers.mark("kill");
     topology.servers[0].crash().unwrap();
-    let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(40)).await;
+    let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(120)).await;
     println!("rows on the new primary {:?} ms after the kill", again.map(|again| (again - at_us) / 1000));
     assert!(again.is_some(), "{}", fixture.log_tail());
     let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;

@@ -127,7 +127,7 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
     let started = Instant::now();
     let failover = async {
         let halfway = async || a.admin.get("MysqlFailover", "request-1002").await.unwrap().is_some();
-        baton.until("half of the requests created", TIMEOUT * 5, halfway).await;
+        baton.until("half of the requests created", TIMEOUT * 2, halfway).await;
         let killed = Instant::now();
         of_b.servers[0].crash().unwrap();
         baton.until("routed to B's new primary", TIMEOUT, async || points_to(&proxy, &new)).await;
@@ -140,7 +140,7 @@ async fn cluster_fails_over_whatever_the_editors_of_another_namespace_write() {
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         refused(&a).await == 2000
     };
-    baton.until("all requests refused", TIMEOUT * 5, all_refused).await;
+    baton.until("all requests refused", TIMEOUT * 2, all_refused).await;
     println!("2,000 requests created after {created:?} and refused after {:?}", started.elapsed());
     baton.condition(&b, "shop", "Stalled", "Served").await;
 }

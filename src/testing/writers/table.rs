@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Timeout for the statements before and after a run.
-const SETUP_DEADLINE: Duration = Duration::from_secs(30);
+const SETUP_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Error while setting up or checking a run.
 #[derive(Debug, thiserror::Error)]

@@ -210,7 +210,7 @@ async fn unchanged_status_is_not_rewritten() {
 }
 
 async fn next(changes: &mut mpsc::Receiver<ClusterChange>) -> Change {
-    timeout(Duration::from_secs(10), changes.recv()).await.expect("a change within 10 s").unwrap().what
+    timeout(Duration::from_secs(120), changes.recv()).await.expect("a change within 120 s").unwrap().what
 }
 
 fn pod(name: &str) -> Pod {
@@ -298,7 +298,7 @@ async fn token_grants_the_permissions_of_its_service_account() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(10), bound).await.expect("the RoleBinding must grant read access");
+    timeout(Duration::from_secs(120), bound).await.expect("the RoleBinding must grant read access");
     assert!(!may(&here, CHANGING).await && !may(&[], READING).await);
     test_namespace.end().await;
 }

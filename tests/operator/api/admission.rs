@@ -51,7 +51,7 @@ impl Installation {
                 && no_hooks.is_err_and(|error| error.contains("hooks run as Jobs"))
                 && this.try_apply("owner", FLEET, &fleet(seeds(), template("own", json!({})))).await.is_ok())
         };
-        eventually("the policies are enforced", Duration::from_secs(60), enforced).await.unwrap();
+        eventually("the policies are enforced", Duration::from_secs(120), enforced).await.unwrap();
         this
     }
 

@@ -31,7 +31,7 @@ pub async fn with_resources() -> Client {
         let apply = PatchParams::apply("baton-test").force();
         api.patch(&name, &apply, &Patch::Apply(&crd)).await.unwrap();
         let established = await_condition(api.clone(), &name, is_crd_established());
-        tokio::time::timeout(Duration::from_secs(20), established).await.expect("established within 20 s").unwrap();
+        tokio::time::timeout(Duration::from_secs(120), established).await.expect("established within 120 s").unwrap();
     }
     client
 }

@@ -8,6 +8,7 @@ use super::{
     channels::{assert_events_run_on, create_events},
     site::{Site, three},
 };
+use crate::fixture::deadline;
 
 /// Index of the external server from which the primary replicates.
 const LEGACY: usize = 3;
@@ -51,7 +52,7 @@ async fn the_next_operator_moves_a_feed_that_a_switchover_has_stopped() {
     wait_until_recorded(&site).await;
 
     site.fixture.arm_failpoint("KILL after:BlockWrites");
-    let spec = json!({ "clusterName": "shop", "to": site.addr(1), "maxWriteBlock": "2m" });
+    let spec = json!({ "clusterName": "shop", "to": site.addr(1), "maxWriteBlock": "2m", "deadline": deadline() });
     let switchover = json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover", "metadata": { "name": "move" }, "spec": spec,
     });

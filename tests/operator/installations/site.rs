@@ -111,7 +111,7 @@ impl Site {
         let mut session = server.connect(Account::Baton).await.unwrap();
         for statement in statements.split("; ") {
             let statement = server.series().words(statement);
-            let result = tokio::time::timeout(Duration::from_secs(30), session.query_drop(&statement)).await;
+            let result = tokio::time::timeout(Duration::from_secs(120), session.query_drop(&statement)).await;
             assert!(
                 matches!(result, Ok(Ok(()))),
                 "server {index}: {statement}: {result:?}\n{}",
@@ -275,15 +275,18 @@ impl Site {
         json!(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))
     }
 
-    /// Requests a switchover and returns its final status.
+    fn switchover_name(&self) -> String {
+        format!("switchover-{}", self.next_row.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Requests a switchover that may be refused, and returns its final status.
     pub async fn try_switchover(&self, to: usize) -> Value {
-        let name = format!("switchover-{}", self.next_row.fetch_add(1, Ordering::Relaxed));
+        let name = self.switchover_name();
         self.fixture.ask("MysqlSwitchover", &name, json!({ "clusterName": "shop", "to": self.addr(to) })).await
     }
 
     pub async fn switch_over(&self, to: usize) {
-        let status = self.try_switchover(to).await;
-        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.fixture.log_tail());
+        self.fixture.switch_over(&self.switchover_name(), json!({ "clusterName": "shop", "to": self.addr(to) })).await;
         self.fixture.until("showing the new primary", async || self.status().await["primary"] == self.addr(to)).await;
     }
 

@@ -119,9 +119,7 @@ impl Installation {
     }
 
     fn log_tail(&self) -> String {
-        let log = self.log();
-        let lines: Vec<_> = log.lines().collect();
-        lines[lines.len().saturating_sub(40)..].join("\n")
+        self.operator.report()
     }
 
     pub async fn until(&self, what: &str, bound: Duration, holds: impl AsyncFn() -> bool) {
@@ -152,7 +150,9 @@ impl Drop for Installation {
 
 fn start(environment: &[String], folder: &Folder, starts: u32) -> Operator {
     let (program, log) = (Path::new(env!("CARGO_BIN_EXE_baton")), folder.path().join(format!("operator-{starts}.log")));
-    Operator::start_on(None, program, &["operator".to_owned()], environment, &log).unwrap()
+    let operator = Operator::start_on(None, program, &["operator".to_owned()], environment, &log).unwrap();
+    operator.restart_on_lost_lease();
+    operator
 }
 
 /// Applies the chart's access control. Returns the environment of its Deployment, with the service account's kubeconfig.
