@@ -151,6 +151,12 @@ impl Cluster {
         self.try_sql(instance, statements).unwrap_or_else(|error| panic!("{error}"))
     }
 
+    /// Executes a statement on the scratch server of an instance without data. It does not have the options of the spec.
+    pub fn try_scratch_sql(&self, instance: &str, statement: &str) -> Result<String, String> {
+        let client = ["mysql", "--no-defaults", "--user=root", "--socket=/run/baton/scratch.sock", "-NBe", statement];
+        self.try_exec(instance, &client)
+    }
+
     /// Runs a command in the MySQL container of an instance.
     pub fn try_exec(&self, instance: &str, command: &[&str]) -> Result<String, String> {
         self.try_kubectl(&[&["exec", instance, "--container=mysql", "--"], command].concat())

@@ -4,5 +4,18 @@
 //! Each test has its own namespace and cluster. Starting a cluster is expensive, so a test is a chain of cases.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, missing_docs, unreachable_pub)]
 
+mod access;
+mod adoption;
+mod bad_input;
+mod benchmark;
+mod crashes;
+mod data_loss;
 mod fixture;
+mod lifecycle;
+mod operator;
+mod replacement;
+mod scaling;
 mod smoke;
+mod storage;
+mod updates;
+mod upgrades;

@@ -1,0 +1,185 @@
+//! Measures instances with default settings, as writers see them. `make bench-instances` runs it with a release build.
+//! It prints a Markdown table, and asserts no time.
+
+use std::{
+    fs,
+    path::PathBuf,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use baton::{
+    api::mysql_cluster::instances::names::ANNOTATION_RESTART,
+    testing::{history::ms, writers::Config},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    access, adoption,
+    fixture::{Cluster, MYSQL_8_4, MYSQL_8_4_AGAIN, MYSQL_9_7, commands, ensure, holds, items, until},
+};
+
+const WRITERS: u32 = 4;
+/// Rows per second of each writer. Together they confirm a row every 10 ms, which is the resolution of a pause.
+const RATE: u32 = 25;
+/// Time over which the managers' use of the CPU is averaged.
+const SAMPLE: Duration = Duration::from_secs(30);
+/// Unit of the times in `/proc/PID/stat`.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// The rows of the result: what was measured, its value and its target.
+#[derive(Default)]
+struct Table(Vec<[String; 3]>);
+
+impl Table {
+    fn add(&mut self, what: &str, measured: String, target: &str) {
+        println!("   {what}: {measured}");
+        self.0.push([what.to_owned(), measured, target.to_owned()]);
+    }
+
+    /// Runs `change`, and adds a row with the pauses between confirmed writes. Returns the duration in seconds.
+    fn pauses(&mut self, cluster: &Cluster, what: &str, target: &str, change: impl FnOnce()) -> f64 {
+        cluster.case(what);
+        let since_us = cluster.history().attempts.last().unwrap().end_us;
+        let began = Instant::now();
+        change();
+        let (seconds, history) = (began.elapsed().as_secs_f64(), cluster.history());
+        let pauses: Vec<_> = history.pauses(since_us).into_iter().map(|(start, end)| ms(end - start)).collect();
+        let over = |limit_ms: f64| pauses.iter().filter(|pause| **pause > limit_ms).count();
+        let moves = history.gaps().into_iter().filter(|gap| gap.first_us > since_us);
+        let moves: Vec<_> = moves.map(|gap| format!("{:.0} ms", gap.gap_ms)).collect();
+        let measured = format!(
+            "longest {:.0} ms; {} over 0.1 s and {} over 0.5 s in {seconds:.0} s; change of primary: {}",
+            history.longest_pause_ms(since_us).unwrap(),
+            over(100.0),
+            over(500.0),
+            if moves.is_empty() { "none".to_owned() } else { moves.join(", ") },
+        );
+        self.add(&format!("writes blocked by {what}"), measured, target);
+        seconds
+    }
+}
+
+#[test]
+#[ignore = "a benchmark; run make bench-instances"]
+fn measure() {
+    let mut table = Table::default();
+    let counts = [measure_instances(&mut table), measure_adoption(&mut table)];
+    let (confirmed, lost) = (counts[0].0 + counts[1].0, counts[0].1 + counts[1].1);
+    table.add("confirmed rows lost", format!("{lost} of {confirmed}"), "0");
+    println!("\n{WRITERS} writers insert {RATE} rows per second each.\n\n| | measured | target |\n| --- | --- | --- |");
+    table.0.iter().for_each(|row| println!("| {} |", row.join(" | ")));
+    assert_eq!(lost, 0, "confirmed rows are lost");
+}
+
+fn default_instances(image: &str) -> Value {
+    json!({ "count": 3, "image": image, "storage": { "size": "20Gi" } })
+}
+
+fn start_writers(cluster: &Cluster) {
+    let light = cluster.light_load();
+    let defaults = Config::new(light.addresses);
+    cluster.start_writers_with(Config { password: light.password, writers: WRITERS, rate: RATE, ..defaults });
+}
+
+/// Returns the numbers of confirmed and of lost rows.
+fn measure_instances(table: &mut Table) -> (u64, usize) {
+    let cluster = Cluster::namespace("benchmark");
+    cluster.case("apply");
+    let began = Instant::now();
+    cluster.create(&json!({ "instances": default_instances(MYSQL_8_4) }));
+    cluster.wait("three durable servers", |object| holds(object, "UpToDate") && holds(object, "Durable"));
+    table.add("apply to three durable servers", format!("{:.0} s", began.elapsed().as_secs_f64()), "60 s");
+    cluster.settle();
+    cluster.create_account();
+    start_writers(&cluster);
+
+    let mut usage = String::new();
+    table.pauses(&cluster, "nothing, for comparison", "", || usage = managers_usage(&cluster));
+    let (once, never) = ("once, under 0.5 s", "never over 0.5 s");
+    let roll = |change: &dyn Fn()| {
+        let pods = cluster.pods();
+        change();
+        cluster.settle_without(&pods);
+    };
+    let seconds = table.pauses(&cluster, "a rolling restart", once, || roll(&|| cluster.request(ANNOTATION_RESTART)));
+    table.add("rolling restart of three", format!("{seconds:.0} s"), "60 s");
+    table.pauses(&cluster, "an update of the image", once, || {
+        roll(&|| cluster.change(&json!({ "image": MYSQL_8_4_AGAIN })))
+    });
+    for (what, count) in [("scaling from 3 to 5", 5), ("scaling from 5 to 3", 3)] {
+        table.pauses(&cluster, what, never, || {
+            cluster.scale(count);
+            cluster.settle();
+        });
+    }
+    table.pauses(&cluster, "a rotation of the passwords", never, || access::rotate_passwords(&cluster));
+    table.pauses(&cluster, "a renewal of the certificate", never, || access::renew_certificate(&cluster));
+    table.pauses(&cluster, "an upgrade from 8.4 to 9.7", once, || {
+        roll(&|| cluster.change(&json!({ "image": MYSQL_9_7 })))
+    });
+    table.add("instance manager, the highest of three", usage, "15 MiB, 1 % of a core");
+    let (counts, namespace) = (cluster.count_rows(), cluster.namespace.clone());
+    drop(cluster);
+    // The next measurement must not compete with these servers.
+    until("the removal of the pods", || {
+        let pods = commands::read(&namespace, "pods", None)?;
+        ensure(items(&pods["items"]).is_empty(), "some remain")
+    });
+    counts
+}
+
+/// Returns the numbers of confirmed and of lost rows.
+fn measure_adoption(table: &mut Table) -> (u64, usize) {
+    let cluster = Cluster::namespace("benchmark-adoption");
+    cluster.case("create the outside servers");
+    adoption::start_outside_servers(&cluster, "Fast");
+    start_writers(&cluster);
+    table.pauses(&cluster, "an adoption", "once, under 0.5 s", || {
+        cluster.change(&default_instances(MYSQL_9_7));
+        cluster.settle();
+        cluster.switch_over("in", &cluster.address(&cluster.replicas()[0]));
+        cluster.settle();
+        adoption::release_outside_servers(&cluster);
+    });
+    cluster.count_rows()
+}
+
+/// Describes the highest memory and CPU use of the instance managers.
+fn managers_usage(cluster: &Cluster) -> String {
+    let managers: Vec<_> = cluster.pods().values().map(|uid| manager_of(uid)).collect();
+    let read =
+        |file: &str| -> Vec<_> { managers.iter().map(|it| fs::read_to_string(it.join(file)).unwrap()).collect() };
+    let (before, began) = (read("stat"), Instant::now());
+    sleep(SAMPLE);
+    let (after, seconds) = (read("stat"), began.elapsed().as_secs_f64());
+    let shares = before.iter().zip(&after).map(|(before, after)| (cpu_seconds(after) - cpu_seconds(before)) / seconds);
+    let memory = |field: &str| read("status").iter().map(|status| mebibytes(status, field)).fold(0.0, f64::max);
+    let percent = 100.0 * shares.fold(0.0, f64::max);
+    format!(
+        "{:.1} MiB resident, of which {:.1} MiB anonymous; {percent:.2} % of a core",
+        memory("VmRSS:"),
+        memory("RssAnon:")
+    )
+}
+
+/// Returns the folder in `/proc` of the manager in the pod with this UID.
+fn manager_of(uid: &str) -> PathBuf {
+    let is_manager = |process: &PathBuf| {
+        let has = |file: &str, part: &str| fs::read_to_string(process.join(file)).is_ok_and(|it| it.contains(part));
+        has("cgroup", &format!("/pod{uid}/")) && has("cmdline", "/baton/baton\0instance\0run")
+    };
+    let mut processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
+    processes.find(is_manager).unwrap_or_else(|| panic!("no manager runs in the pod {uid}"))
+}
+
+/// Returns the sum of `utime` and `stime`, which are the 12th and 13th fields after the command's name.
+fn cpu_seconds(stat: &str) -> f64 {
+    let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
+    fields.skip(11).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum::<f64>() / TICKS_PER_SECOND
+}
+
+fn mebibytes(status: &str, field: &str) -> f64 {
+    let value = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
+    value.trim().trim_end_matches(" kB").parse::<f64>().unwrap() / 1024.0
+}

@@ -1,0 +1,108 @@
+//! Broken replicas are replaced, and their claims are kept for inspection.
+
+use serde_json::json;
+
+use crate::fixture::{Cluster, ensure, stays, until};
+
+#[test]
+fn broken_replicas_are_replaced_until_two_claims_are_retained() {
+    let cluster = Cluster::start("broken", &json!({}));
+    let primary = cluster.primary();
+    // This also halves the time for which the faults below must last.
+    cluster.change(&json!({ "replaceAfter": "15s" }));
+
+    cluster.case("a replica with an errant transaction");
+    let errant = cluster.replicas().remove(0);
+    // The operator may make the replica read-only again between the two statements.
+    let write = "SET GLOBAL super_read_only = OFF; CREATE DATABASE errant; SET GLOBAL super_read_only = ON";
+    until("the errant transaction", || cluster.try_sql(&errant, write));
+    cluster.problem(&errant, "ErrantTransactions");
+    cluster.wait_for_replacement(&errant);
+    cluster.assert_retained(&errant, "ErrantTransactions");
+    cluster.on_volume(&errant, &["test", "-d", "data/errant"]);
+
+    cluster.case("a replica with corrupt files");
+    let corrupt = cluster.replicas().remove(0);
+    cluster.signal("STOP", &corrupt, "mysqld");
+    cluster.on_volume(&corrupt, &["shred", "--iterations=1", "data/ibdata1", "data/mysql.ibd"]);
+    cluster.signal("KILL", &corrupt, "mysqld");
+    cluster.problem(&corrupt, "StartFailed");
+    cluster.wait_for_replacement(&corrupt);
+    cluster.assert_retained(&corrupt, "StartFailed");
+
+    cluster.case("a replica that needs purged binary logs is not replaced while two claims are retained");
+    let behind = cluster.replicas().remove(0);
+    purge_logs_needed_by(&cluster, &behind);
+    cluster.problem(&behind, "ReplicationFailed");
+    assert!(cluster.reason("TooManyRetainedClaims").contains(&behind));
+    let instances = cluster.instances();
+    stays(|| {
+        assert_eq!(cluster.instances(), instances);
+        cluster.writes();
+    });
+
+    cluster.case("it is replaced once a retained claim is deleted");
+    cluster.kubectl(&["delete", "pvc", &corrupt]);
+    cluster.wait_for_replacement(&behind);
+    cluster.assert_retained(&behind, "ReplicationFailed");
+    cluster.assert_retained(&errant, "ErrantTransactions");
+    assert_eq!(cluster.primary(), primary);
+    cluster.assert_no_row_is_lost();
+}
+
+/// Freezes and disconnects a replica, and purges the transactions that it misses from all other servers.
+fn purge_logs_needed_by(cluster: &Cluster, replica: &str) {
+    let (primary, host) = (cluster.primary(), cluster.address(replica).replace(":3306", ":%"));
+    let session = format!(
+        "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' AND HOST LIKE '{host}'"
+    );
+    let session = cluster.sql(&primary, &session);
+    cluster.signal("STOP", replica, "mysqld");
+    cluster.sql(&primary, &format!("KILL {session}"));
+    cluster.writes();
+    for instance in cluster.instances().iter().filter(|instance| *instance != replica) {
+        cluster.sql(instance, "FLUSH BINARY LOGS");
+        until("the purge", || {
+            let logs = cluster.sql(instance, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS");
+            ensure(logs.lines().count() == 1, "a file is still in use")
+        });
+    }
+    cluster.signal("CONT", replica, "mysqld");
+}
+
+#[test]
+fn replicas_that_lose_their_volume_or_hang_are_replaced() {
+    let cluster = Cluster::start("lost", &json!({}));
+    let primary = cluster.primary();
+
+    cluster.case("a replica's claim and pod are deleted");
+    let deleted = cluster.replicas().remove(0);
+    cluster.kubectl(&["delete", &format!("pvc/{deleted}"), &format!("pod/{deleted}"), "--wait=false"]);
+    cluster.wait_for_replacement(&deleted);
+    cluster.wait_for_no_other_claims();
+
+    cluster.case("a replica's volume is wiped");
+    let wiped = cluster.replicas().remove(0);
+    cluster.signal("STOP", &wiped, "mysqld");
+    cluster.on_volume(&wiped, &["find", ".", "-mindepth", "1", "-delete"]);
+    cluster.signal("KILL", &wiped, "baton");
+    cluster.problem(&wiped, "DataLost");
+    cluster.wait_for_replacement(&wiped);
+    cluster.assert_retained(&wiped, "DataLost");
+    assert!(!cluster.volume_has(&wiped, "data"), "a wiped volume must not be initialized");
+
+    cluster.case("a replica that does not respond is replaced only after replaceAfter");
+    let hung = cluster.replicas().remove(0);
+    cluster.signal("STOP", &hung, "mysqld");
+    cluster.problem(&hung, "Unreachable");
+    stays(|| {
+        assert_eq!(cluster.instance(&hung)["membership"], "Member");
+        cluster.writes();
+    });
+    cluster.change(&json!({ "replaceAfter": "10s" }));
+    cluster.wait_for_replacement(&hung);
+    cluster.assert_retained(&hung, "Unreachable");
+    assert!(cluster.volume_has(&hung, "data"));
+    assert_eq!(cluster.primary(), primary);
+    cluster.assert_no_row_is_lost();
+}
