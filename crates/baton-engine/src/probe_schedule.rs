@@ -58,6 +58,11 @@ pub fn probe_schedule(snapshot: &Snapshot, policy: &Policy, recovering: bool) ->
         matches!(state.reach(), Reach::Failing(_)) && !long
     };
     let writable = if recovering { None } else { sole_writable_primary(snapshot, policy) };
+    // A read-only primary is made writable in a new epoch, which must be above those in its table.
+    let read_only = || {
+        let seen = primary.and_then(ServerState::answering);
+        snapshot.primary.clone().filter(|_| !recovering && seen.is_some_and(|seen| !seen.settings.writable()))
+    };
     ClusterProbeSchedule {
         servers: snapshot.servers.keys().map(|addr| (addr.clone(), interval(addr))).collect(),
         primary: snapshot.primary.clone(),
@@ -69,7 +74,7 @@ pub fn probe_schedule(snapshot: &Snapshot, policy: &Policy, recovering: bool) ->
         },
         lag: primary.is_none_or(|state| state.answering().is_some() && state.stall.is_none()),
         closes: None,
-        reigned: writable.clone(),
+        reigned: writable.clone().or_else(read_only),
         canary: writable.clone().filter(|_| policy.detection.write_canary && writes_replicate(snapshot)),
         prepared: writable.filter(|_| policy.failover.mode == Mode::Automatic && writes_replicate(snapshot)),
     }
@@ -120,6 +125,14 @@ mod tests {
         assert!(lag(&mut cluster));
         cluster.server("p").observation.commits = Some(Commits { waiting: 3, binlog_writes: Some(7) });
         assert!(!lag(&mut cluster));
+    }
+
+    #[test]
+    fn epoch_is_read_from_a_read_only_primary() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.look();
+        cluster.server("p").observation.settings.read_only = true;
+        assert_eq!(probe_schedule(&cluster.look(), &policy(), false).reigned, Some(addr("p")));
     }
 
     #[test]
