@@ -60,7 +60,7 @@ fn manifest(file: &str) -> Vec<Value> {
 
 #[test]
 fn starter_manifests_are_accepted() {
-    for file in ["existing-servers.yaml", "pods.yaml"] {
+    for file in ["instances.yaml", "existing-servers.yaml", "pods.yaml"] {
         let objects = manifest(file);
         let cluster = objects.iter().find(|object| object["kind"] == "MysqlCluster").unwrap();
         assert_eq!(broken(cluster, None), Vec::<String>::new(), "{file}");

@@ -45,16 +45,19 @@ fn misfits(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
     };
     #[expect(clippy::cast_precision_loss, reason = "lengths are far below 2^53")]
     let length = |length: usize| length as f64;
+    let int_or_string = schema["x-kubernetes-int-or-string"] == true;
+    let untyped = schema["type"].is_null() && schema["x-kubernetes-preserve-unknown-fields"] == true;
     let fits = match value {
         Value::Null => false,
+        _ if untyped => true,
         Value::Bool(_) => schema["type"] == "boolean",
         Value::Number(number) => {
-            (schema["type"] == "number" || schema["type"] == "integer" && !number.is_f64())
+            (schema["type"] == "number" || (schema["type"] == "integer" || int_or_string) && !number.is_f64())
                 && within(number.as_f64().unwrap(), "minimum", "maximum")
         }
         Value::String(text) => {
             let pattern = schema.get("pattern").and_then(Value::as_str).map(|pattern| Regex::new(pattern).unwrap());
-            schema["type"] == "string"
+            (schema["type"] == "string" || int_or_string)
                 && within(length(text.chars().count()), "minLength", "maxLength")
                 && pattern.is_none_or(|pattern| pattern.is_match(text))
                 && (schema["format"] != "date-time" || text.parse::<jiff::Timestamp>().is_ok())

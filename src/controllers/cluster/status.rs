@@ -171,7 +171,8 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
         status.quarantined = quarantine::render(input, view, &previous.quarantined, previous.rebuilt.as_deref());
     }
     if without_instances(input).is_some() {
-        status.answering = None;
+        (status.answering, status.analyses) = (None, Vec::new());
+        status.servers.retain(|server| server.discovered);
     }
     if let Some(last) = newer(input.last_failover.as_ref(), previous.last_failover.as_ref()) {
         status.last_failover = Some(last.clone());

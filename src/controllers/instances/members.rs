@@ -87,7 +87,7 @@ pub(crate) fn problem(cluster: &MysqlCluster) -> Option<Problem> {
     Some(Problem { category: problem.reason.clone(), message: problem.message.clone() })
 }
 
-/// Returns the promotion rule for instances that stand beside other servers. A failover stays on the side that has the
+/// Returns the promotion rule for instances that stand beside other servers. A failover prefers the side that has the
 /// primary, because clients may not reach the other one.
 pub(crate) fn adoption_rule(cluster: &MysqlCluster) -> Option<(RuleMatch, PromotionRule)> {
     cluster.spec.instances.as_ref().filter(|_| !cluster.spec.has_only_instances())?;

@@ -342,6 +342,6 @@ mod tests {
         let env = task.env.iter().filter(|variable| variable.name.starts_with("BATON_S3_"));
         insta::assert_yaml_snapshot!(serde_json::to_value((&task.volumes, env.collect::<Vec<_>>())).unwrap());
         let plain = Target::S3(S3Export { prefix: None, ..bucket() });
-        assert_eq!(plain.folder(), "s3://saved");
+        assert_eq!(plain.folder(&"db:3306".parse().unwrap()).unwrap(), "s3://saved");
     }
 }

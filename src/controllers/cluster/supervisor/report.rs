@@ -21,6 +21,7 @@ use crate::{
         failover::{
             garbage_collection::GarbageCollector, orphans, records::history::summary, switchovers::Switchovers,
         },
+        instances::members::STOPPED,
         quarantine::exports::Exports,
         routing::services::Routing,
         shared::Shared,
@@ -113,6 +114,13 @@ impl StatusReporter {
             // Forget the reported view, so that the metrics are set again when this MysqlCluster becomes the topology's
             // owner.
             self.reported = None;
+        }
+        if let Some(refusal) = resources.refusal.as_ref().filter(|_| engine.is_none())
+            && refusal.problem.category == STOPPED
+            && self.reported.take().is_some()
+        {
+            // The engine may have reported once more before it ended, and its last values would fire alerts.
+            self.shared.metrics.forget(&self.key);
         }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
