@@ -14,12 +14,12 @@ mod succession;
 mod unacknowledged;
 mod workload;
 
-pub(crate) use self::rejoined::has_rejoined;
 pub use self::{failover::fences, succession::succession};
 use self::{
     failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,
 };
+pub(crate) use self::{instances::may_be_replaced, rejoined::has_rejoined};
 use super::semi_sync;
 pub use crate::model::action::PlannedAction;
 use crate::{

@@ -1,5 +1,6 @@
-//! Plans the replica repairs that the spec enables, and those of the servers that Baton runs. Repairs start threads that stopped without an error of their own,
-//! repoint replicas whose source does not receive the primary's writes, and make writable replicas read-only.
+//! Plans the replica repairs that the spec enables, and those of the servers that Baton runs. Repairs start threads
+//! that stopped without an error of their own, repoint replicas whose source does not receive the primary's writes, and
+//! make writable replicas read-only.
 //!
 //! Repairs have the lowest priority. They never touch a server under maintenance, an old primary, or a server with
 //! errant transactions. The number of attempts is limited, so a thread that a user keeps stopping eventually stays
@@ -10,7 +11,7 @@ pub mod attempts;
 use std::collections::BTreeMap;
 
 use super::{
-    housekeeping::PlannedAction,
+    housekeeping::{PlannedAction, may_be_replaced},
     relocation::{obstacle, only_channel, toward},
 };
 use crate::{
@@ -19,6 +20,7 @@ use crate::{
         action::Action,
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},
+        pods::misses,
         policy::Policy,
         snapshot::{ServerState, Snapshot, contact::no_connection},
         topology::Topology,
@@ -45,8 +47,10 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
         seen.settings.writable().then_some((addr, seen))
     });
     let Some(primary) = primary else { return repairs };
-    for (addr, state) in snapshot.servers.iter().filter(|(addr, _)| policy.repair_replicas || policy.is_instance(addr))
-    {
+    let enabled = |addr: &ServerAddr| {
+        policy.repair_replicas || policy.is_instance(addr) && !may_be_replaced(snapshot, last, primary.0)
+    };
+    for (addr, state) in snapshot.servers.iter().filter(|(addr, _)| enabled(addr)) {
         let Some(seen) = state.answering().filter(|seen| !seen.channels.is_empty()) else { continue };
         let old = last.is_some_and(|record| record.phase.promoted() && record.old_primary == *addr);
         if addr == primary.0 || old || policy.exclusion_reason(addr).is_some() || errant(state, primary.1) {
@@ -87,7 +91,10 @@ impl Case<'_> {
         let channel = only_channel(self.seen)?;
         let member = self.topology.members.get(self.addr);
         // Only a direct replica can send semi-sync ACKs, so instances do not replicate from each other.
-        let indirect = self.policy.is_instance(self.addr) && self.snapshot.source_of(channel) != Some(self.primary.0);
+        // The primary's former address may belong to another instance by now.
+        let outdated = channel.receiver == Receiver::Stopped && misses(self.addr, channel, self.primary.0, self.policy);
+        let direct = self.snapshot.source_of(channel) == Some(self.primary.0) && !outdated;
+        let indirect = self.policy.is_instance(self.addr) && !direct;
         let fed = member.is_some_and(|member| member.depth.is_some()) && !indirect;
         let below = fed && matches!(self.topology.role_of(self.addr), Role::Replica | Role::IntermediatePrimary);
         match () {

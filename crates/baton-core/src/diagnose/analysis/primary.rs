@@ -117,7 +117,8 @@ fn isolated(addr: &ServerAddr) -> Analysis {
 fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, is_primary: bool) -> Vec<Analysis> {
     let mut found = Vec::new();
     let replicas = cx.topology.replicas(addr).count();
-    if is_primary && replicas > 0 && !seen.settings.writable() {
+    // An instance starts read-only, even if it is the only server.
+    if is_primary && (replicas > 0 || cx.policy.is_instance(addr)) && !seen.settings.writable() {
         found.push(read_only(addr, seen));
     }
     let responding = cx.responding_replicas(addr);

@@ -147,7 +147,11 @@ impl Machine {
         let start = acks || self.record.cause.reason.is_empty();
         let applier = (start && probe.channels.iter().any(idle)).then_some(Action::StartApplier);
         let receiver = probe.channels.iter().find_map(|channel| self.reconnect_action(addr, channel)).filter(|_| start);
-        let due = [applier, acknowledge, receiver].into_iter().flatten();
+        // `Acknowledge` starts the receiver. After a restart of all pods, its address may belong to another instance.
+        let repoints = matches!(receiver, Some(Action::Repoint { .. }));
+        let repoint_first = repoints && listed == Some(true) && self.policy.is_instance(addr);
+        let due = if repoint_first { [applier, receiver, acknowledge] } else { [applier, acknowledge, receiver] };
+        let due = due.into_iter().flatten();
         due.into_iter().find(|action| !was(action)).map(|action| (action, ACTION_MS.saturating_mul(2)))
     }
 

@@ -1,7 +1,7 @@
 //! Replication of the servers that Baton runs. Their managers start them read-only and without replication, and never
 //! choose a source.
 
-use super::PlannedAction;
+use super::{PlannedAction, workload::holds_feed};
 use crate::{
     failover::{candidate, recovery::Recovery},
     model::{
@@ -9,10 +9,14 @@ use crate::{
         durability::source_side_on,
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},
+        pods::misses,
         policy::{OldPrimary, Policy},
         snapshot::{Snapshot, extra},
     },
 };
+
+/// Maximum time that one action waits for an applier, in milliseconds.
+const DRAIN_MS: u64 = 500;
 
 /// The primary's address and latest probe.
 type Primary<'a> = (&'a ServerAddr, &'a Observation);
@@ -24,6 +28,9 @@ pub(super) fn due(
     last: Option<&Recovery>,
     primary: Primary<'_>,
 ) -> Vec<PlannedAction> {
+    if may_be_replaced(snapshot, last, primary.0) {
+        return Vec::new();
+    }
     let usable = |addr: &ServerAddr| policy.is_instance(addr) && policy.exclusion_reason(addr).is_none();
     let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary.0 && usable(addr));
     let replicas: Vec<_> = others.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
@@ -33,8 +40,8 @@ pub(super) fn due(
     };
     let planned = |&(addr, seen): &(&ServerAddr, &Observation)| {
         let (action, reason) = match &seen.channels[..] {
-            [] if !stays_detached(addr) => attach(policy, seen, primary)?,
-            [channel] => start(snapshot, seen, channel, primary)?,
+            [] if !stays_detached(addr) && !holds_feed(snapshot, seen) => attach(policy, seen, primary)?,
+            [channel] => start(snapshot, policy, (addr, seen), channel, primary)?,
             _ => return None,
         };
         Some(PlannedAction { server: addr.clone(), action, reason })
@@ -45,6 +52,17 @@ pub(super) fn due(
         due.extend(end_semi_sync(policy, primary).filter(|_| usable(primary.0)));
     }
     due
+}
+
+/// Checks whether another server may have taken over from `primary`: it is writable and has no source, and the last
+/// recovery did not replace it. A stopped receiver or a commit that waits for an ACK may then be all that fences
+/// `primary`.
+pub(crate) fn may_be_replaced(snapshot: &Snapshot, last: Option<&Recovery>, primary: &ServerAddr) -> bool {
+    let promoted = last.filter(|record| record.phase.promoted() && !record.cause.reopens());
+    let replaced = |addr: &ServerAddr| promoted.is_some_and(|record| record.old_primary == *addr);
+    let acts = |seen: &Observation| seen.settings.writable() && seen.channels.is_empty();
+    let mut others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary && !replaced(addr));
+    others.any(|(_, state)| state.answering().is_some_and(acts))
 }
 
 /// Makes a server without a source, such as a new clone, a replica. The primary may still be read-only, because it
@@ -64,15 +82,25 @@ fn attach(policy: &Policy, seen: &Observation, (addr, primary): Primary<'_>) -> 
 /// recovery that makes a primary writable starts its replicas itself.
 fn start(
     snapshot: &Snapshot,
-    seen: &Observation,
+    policy: &Policy,
+    (replica, seen): (&ServerAddr, &Observation),
     channel: &Channel,
     (addr, primary): Primary<'_>,
 ) -> Option<(Action, &'static str)> {
-    let restarted = channel.stopped() && channel.heartbeats == 0 && !seen.executed.is_empty();
+    let restarted = channel.receiver == Receiver::Stopped && channel.heartbeats == 0 && !seen.executed.is_empty();
     let clean = channel.applier_error.is_none() && channel.receiver_error.is_none();
     let follows = snapshot.source_of(channel) == Some(addr) && primary.settings.writable();
     let able = candidate::cannot_follow(seen, primary, &primary.executed).is_none();
-    (restarted && clean && follows && able).then_some((Action::StartReplication, "the instance has restarted"))
+    // The primary's former address may belong to another instance by now, such as a quarantined former primary.
+    let action = match misses(replica, channel, addr, policy) {
+        false => channel.stopped().then_some(Action::StartReplication)?,
+        true if channel.drained(&seen.executed) => {
+            Action::Repoint { source: addr.clone(), semi_sync: policy.semi_sync.map(|_| false) }
+        }
+        true if channel.applier_running => Action::WaitApplied { set: channel.received.clone(), wait_ms: DRAIN_MS },
+        true => Action::StartApplier,
+    };
+    (restarted && clean && follows && able).then_some((action, "the instance has restarted"))
 }
 
 /// Reconnects one replica that still uses an earlier replication account, while all others receive.
@@ -96,7 +124,7 @@ fn change_account(
 }
 
 /// Disables semi-sync on the primary of a cluster that has become too small for it. Commits would otherwise wait for a
-/// replica that is about to be removed.
+/// replica that is about to be removed. This confirms the commits that are waiting (M2), as the spec now allows.
 fn end_semi_sync(policy: &Policy, (addr, primary): Primary<'_>) -> Option<PlannedAction> {
     (policy.instances.asynchronous && source_side_on(primary)).then(|| PlannedAction {
         server: addr.clone(),

@@ -111,7 +111,12 @@ fn first_membership(cx: &Context<'_>) -> Option<Membership> {
     // Stopped receivers qualify, because the recovery that makes the primary writable starts them.
     let replicas = cx.answering().filter(|(addr, _)| cx.policy.exclusion_reason(addr).is_none()).collect();
     let choice = choose((cx.primary, cx.seen), &replicas, &BTreeSet::new(), cx.policy, cx.spec);
-    choice.unmet.is_none().then(|| record(cx, &choice.ackers))
+    // A failover may consult only the members, so they include each server that has more than a selected replica.
+    let selected = || choice.ackers.iter().filter_map(|addr| cx.snapshot.last(addr));
+    let ahead = |seen: &Observation| selected().any(|other| !other.total().contains(&seen.total()));
+    let others = cx.snapshot.servers.iter().filter(|(addr, _)| *addr != cx.primary);
+    let ahead = others.filter(|(_, state)| state.answering().is_some_and(ahead)).map(|(addr, _)| addr);
+    choice.unmet.is_none().then(|| record(cx, &choice.ackers.iter().chain(ahead).cloned().collect()))
 }
 
 /// Returns the semi-sync membership to persist: the selected replicas (`wanted`), and every previous member that is not
