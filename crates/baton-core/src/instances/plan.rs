@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 pub use self::storage::size_for_new_claim;
 use super::{
-    cause::Problem,
+    cause::{Cause, Problem},
     state::{Instance, Membership, Record, Revision, State},
 };
 use crate::model::{id::ServerAddr, version::Version};
@@ -149,6 +149,10 @@ impl Plan {
     /// Reports a problem, unless a more important one has been reported.
     fn report(&mut self, problem: Problem) {
         self.problem.get_or_insert(problem);
+    }
+
+    fn has_fault(&self, instance: &Instance, cause: Cause) -> bool {
+        self.faults.get(&instance.number).is_some_and(|fault| fault.cause == cause)
     }
 
     /// Returns the age of an instance's current fault in milliseconds, or `None` if it has none.

@@ -300,8 +300,12 @@ impl State {
     /// Checks whether commits can continue without an instance.
     #[must_use]
     pub fn can_spare(&self, instance: &Instance) -> bool {
-        let acks = instance.server.as_ref().is_some_and(|server| server.acks);
-        !acks || self.primary().is_some_and(|primary| primary.acking > primary.wait_count)
+        let acks = |instance: &Instance| instance.server.as_ref().is_some_and(|server| server.acks);
+        // The engine counts a replica until it has shut down.
+        let ends =
+            |other: &&Instance| other.number == instance.number || other.pod.as_ref().is_none_or(|it| it.deleting);
+        let ending = self.instances.iter().filter(ends).filter(|other| acks(other)).count();
+        !acks(instance) || self.primary().is_some_and(|primary| primary.acking >= primary.wait_count + ending)
     }
 }
 

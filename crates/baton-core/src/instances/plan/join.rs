@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Plan, Step};
+use super::{Plan, Step, rollout};
 use crate::{
     instances::{
         cause::{Cause, Problem},
         protocol::Phase,
-        state::{Data, Instance, Membership, State},
+        state::{Data, Instance, Membership, Server, State},
     },
     maintain::rebuild::donor::can_clone,
     model::id::ServerAddr,
@@ -18,18 +18,30 @@ const START_WAIT_MS: u64 = 30_000;
 
 /// Makes running instances known to the engine, and makes those that have caught up full members.
 pub(super) fn admit(state: &State, plan: &mut Plan) {
-    let has_members = state.instances.iter().any(|instance| instance.record.membership != Membership::Pending);
-    if state.spec.standalone && !has_members {
+    if state.spec.standalone && !has_members(state) {
         return admit_all(state, plan);
     }
+    // A read-only primary needs members as semi-sync replicas. They cannot catch up before the recovery that makes it
+    // writable has started their replication.
+    let needed = state.spec.standalone && state.primary().is_some() && !state.is_writable();
+    let ready =
+        |server: &Server| server.primary || server.caught_up || needed && server.responds && server.errant.is_none();
     for instance in &state.instances {
-        let caught_up = instance.server.as_ref().is_some_and(|server| server.primary || server.caught_up);
+        let caught_up = instance.server.as_ref().is_some_and(ready);
+        let stays = plan.records.get(&instance.number).is_some_and(|record| record.membership != Membership::Leaving);
         match instance.record.membership {
-            Membership::Pending if is_started(instance) => plan.set_membership(instance, Membership::Joining),
+            Membership::Pending if stays && is_started(instance) => plan.set_membership(instance, Membership::Joining),
             Membership::Joining if caught_up => plan.set_membership(instance, Membership::Member),
             _ => {}
         }
     }
+}
+
+/// Checks whether the engine knows any instance. It does not know one that leaves before it had data.
+pub(super) fn has_members(state: &State) -> bool {
+    let known =
+        |instance: &Instance| instance.record.membership != Membership::Pending && instance.record.version.is_some();
+    state.instances.iter().any(known)
 }
 
 /// Checks whether the server runs and its claim is marked. No client can write to a volume before that mark, so a
@@ -43,7 +55,7 @@ fn is_started(instance: &Instance) -> bool {
 /// Any of them may have the last commits. One that does not start is waited for, unless the persisted semi-sync replicas
 /// let the engine prove that it is not needed.
 fn admit_all(state: &State, plan: &mut Plan) {
-    let with_data: Vec<_> = state.instances.iter().filter(|one| one.had_data() && one.claim.is_some()).collect();
+    let with_data: Vec<_> = state.active().filter(|one| one.had_data() && one.claim.is_some()).collect();
     let dispensable = |instance: &Instance| state.has_membership && plan.fault_age_ms(instance) >= Some(START_WAIT_MS);
     let complete = with_data.iter().all(|instance| is_started(instance) || dispensable(instance));
     if complete && with_data.iter().any(|instance| is_started(instance)) {
@@ -71,7 +83,7 @@ pub(super) fn may_initialize(state: &State) -> Result<(), Problem> {
 
 /// Checks whether an instance has data, or is creating the first server.
 pub(super) fn holds_data(instance: &Instance, plan: &Plan) -> bool {
-    let lost = plan.faults.get(&instance.number).is_some_and(|fault| fault.cause == Cause::DataLost);
+    let lost = plan.has_fault(instance, Cause::DataLost);
     let reported = instance.report.as_ref().is_some_and(|report| report.has_data);
     !lost && (instance.had_data() || reported || instance.is(Phase::Bootstrapping))
 }
@@ -84,17 +96,16 @@ pub(super) fn provide_data(state: &State, plan: &mut Plan) {
     if let Err(problem) = may_initialize(state) {
         return plan.report(problem);
     }
-    // Always the lowest number, so that a repeated plan cannot initialize a second server.
-    let first = state.active().next().filter(|instance| waits_for_data(state, instance, plan));
+    // Always the lowest number, so that a repeated plan cannot initialize a second server. A leaving instance may have
+    // been initialized, so it counts until its claim is deleted.
+    let first = state.instances.first().filter(|instance| instance.record.membership != Membership::Leaving);
+    let first = first.filter(|instance| waits_for_data(state, instance, plan));
     plan.steps.extend(first.map(|instance| Step::Bootstrap(instance.number)));
 }
 
 fn waits_for_data(state: &State, instance: &Instance, plan: &Plan) -> bool {
-    let current = state.revision_of(instance).zip(instance.pod.as_ref()).zip(instance.report.as_ref()).is_some_and(
-        |((revision, pod), report)| pod.hash == revision.pod_hash && report.config == revision.config && !pod.deleting,
-    );
     let unchanged = plan.records.get(&instance.number) == Some(&instance.record);
-    current && unchanged && instance.is(Phase::Waiting) && !instance.had_data()
+    rollout::has_current_pod(state, instance) && unchanged && instance.is(Phase::Waiting) && !instance.had_data()
 }
 
 fn clone_donors(state: &State, plan: &mut Plan) {

@@ -1,15 +1,22 @@
 //! Keeps a claim and a pod for each instance, or no pod if the cluster is stopped.
 
-use super::{Plan, Step, revision};
+use super::{Plan, Step, join, revision};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
     state::{Data, Instance, Membership, State},
 };
 
+/// Time for which an instance whose manager does not respond is assumed to have received data, in milliseconds.
+const UNKNOWN_MS: u64 = 30_000;
+
 /// Creates the missing claims and pods.
 pub(super) fn run(state: &State, plan: &mut Plan) {
     for instance in &state.instances {
+        let leaving = plan.records.get(&instance.number).is_some_and(|record| record.membership == Membership::Leaving);
+        if leaving && !instance.had_data() {
+            continue;
+        }
         if instance.had_data() || instance.is(Phase::Running) {
             record_data(instance, plan);
         } else if follow_spec(state, instance, plan) {
@@ -17,15 +24,16 @@ pub(super) fn run(state: &State, plan: &mut Plan) {
         }
         let number = instance.number;
         let has_revision = plan.records.get(&number).is_some_and(|record| record.revision.is_some());
-        let leaving = instance.record.membership == Membership::Leaving;
+        // A leaving instance may still be a semi-sync replica, which a failover must compare with the others.
+        let needed = !leaving || !state.is_writable();
         match (&instance.claim, &instance.pod) {
             (_, Some(pod)) if pod.ended && !pod.deleting => {
                 plan.steps.push(Step::DeletePod(number, "it has terminated"))
             }
             // An instance that has had data never gets an empty volume.
-            (None, _) if instance.had_data() || leaving => {}
+            (None, _) if instance.had_data() => {}
             (None, _) => plan.steps.push(Step::CreateClaim(number)),
-            (Some(claim), None) if !claim.deleting && has_revision && !leaving => {
+            (Some(claim), None) if !claim.deleting && has_revision && needed => {
                 plan.steps.push(Step::CreatePod(number))
             }
             (Some(_), _) => {}
@@ -46,7 +54,12 @@ fn record_data(instance: &Instance, plan: &mut Plan) {
 
 /// Updates an instance without data at once, because nothing depends on it. Returns whether it is being updated.
 fn follow_spec(state: &State, instance: &Instance, plan: &mut Plan) -> bool {
-    let wanted = revision::for_new_instance(state, plan);
+    let image = |name: &String| {
+        let target = plan.target.as_ref().filter(|target| target.name == *name);
+        target.or_else(|| state.revisions.get(name)).map(|revision| &revision.image)
+    };
+    let keeps_image = |wanted: &String| image(wanted) == instance.record.revision.as_ref().and_then(image);
+    let wanted = revision::for_new_instance(state, plan).filter(|it| keeps_image(it) || !may_get_data(instance, plan));
     if let Some(wanted) = wanted.filter(|wanted| instance.record.revision.as_ref() != Some(wanted)) {
         plan.set_revision(instance, &wanted);
         return true;
@@ -58,6 +71,16 @@ fn follow_spec(state: &State, instance: &Instance, plan: &mut Plan) -> bool {
         plan.steps.push(Step::DeletePod(instance.number, "the spec has changed"));
     }
     outdated
+}
+
+/// Checks whether an instance may be about to start with data that another image could not open.
+fn may_get_data(instance: &Instance, plan: &Plan) -> bool {
+    match &instance.report {
+        Some(report) => {
+            report.phase != Phase::Failed && (join::holds_data(instance, plan) || report.phase == Phase::Cloning)
+        }
+        None => plan.has_fault(instance, Cause::Unreachable) && plan.fault_age_ms(instance) < Some(UNKNOWN_MS),
+    }
 }
 
 /// Takes the instances out of the topology, and then deletes their pods.

@@ -36,15 +36,20 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let rebuildable = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuildable));
     // A new instance with the same revision would fail in the same way, unless that revision works elsewhere.
     let proven = state.active().any(|other| other.works() && other.record.revision == instance.record.revision);
+    // After a revert, the fault is that of the earlier revision until the pod is recreated.
+    let current = rollout::has_current_pod(state, instance);
     let wait_ms = match fault.cause {
         Cause::ErrantTransactions if rebuildable => patient_ms,
         Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => CONFIRM_MS.min(patient_ms),
-        Cause::StartFailed if proven => CONFIRM_MS.min(patient_ms),
-        Cause::Unreachable | Cause::Unschedulable | Cause::ClaimPending if proven => patient_ms,
+        Cause::StartFailed if proven && current => CONFIRM_MS.min(patient_ms),
+        Cause::Unreachable if proven || instance.pod.is_some() => patient_ms,
+        Cause::Unschedulable | Cause::ClaimPending if proven && current => patient_ms,
         _ if plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target)) => patient_ms,
         _ => return false,
     };
-    instance.had_data() && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
+    // Another instance without data would have the same fault, unless the cause is its node or its copy of the data.
+    let local = matches!(fault.cause, Cause::Unreachable) || instance.report.as_ref().is_some_and(|it| it.has_data);
+    (instance.had_data() || local) && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
 }
 
 /// Removes one leaving instance that the engine no longer depends on.
@@ -54,9 +59,14 @@ pub(super) fn finish(state: &State, plan: &mut Plan) {
             // A failover promoted the instance before the engine learned that it was leaving.
             plan.set_membership(instance, Membership::Member);
         } else if !instance.had_data() || is_released(state, instance) {
-            // The claim comes first. If the operator stops in between, an unchanged claim is found again as an instance.
-            let claim = instance.claim.as_ref().filter(|claim| !claim.deleting);
-            plan.steps.extend(claim.map(|_| dispose_of_claim(instance, plan)));
+            // A claim without a record is found again as an instance, so the record stays until the claim is deleted.
+            // `revision::accept` recognizes a claim that failed to be retained.
+            let disposal = instance.claim.as_ref().filter(|it| !it.deleting).map(|_| dispose_of_claim(instance, plan));
+            let deletes = matches!(disposal, Some(Step::DeleteClaim(_)));
+            plan.steps.extend(disposal);
+            if deletes {
+                return;
+            }
             plan.steps.push(Step::DeletePod(instance.number, "the instance is removed"));
             plan.records.remove(&instance.number);
             return;

@@ -1,11 +1,11 @@
 //! Decides whether the spec's image and options may reach a server.
 
-use super::{Plan, Step};
+use super::{Plan, Step, join, rollout};
 use crate::{
     instances::{
         cause::{Cause, Problem},
         settings,
-        state::{Check, Instance, Revision, State},
+        state::{Check, Instance, Membership, Revision, State},
         upgrade,
     },
     model::version::Version,
@@ -17,9 +17,14 @@ pub(super) fn accept(state: &State, plan: &mut Plan) {
         Ok(target) => plan.target = target,
         Err(problem) => plan.report(problem),
     }
-    let Some(name) = plan.target.as_ref().map(|target| target.name.clone()) else { return };
-    for instance in state.instances.iter().filter(|instance| state.revision_of(instance).is_none()) {
-        plan.set_revision(instance, &name);
+    let target = plan.target.clone();
+    for instance in state.active().filter(|instance| state.revision_of(instance).is_none()) {
+        if state.is_writable() && join::has_members(state) && instance.record.membership == Membership::Pending {
+            // The instance was removed from the status, but its claim was not marked as retained.
+            plan.set_membership(instance, Membership::Leaving);
+        } else if let Some(target) = target.as_ref().filter(|target| !rollout::is_too_new(instance, target)) {
+            plan.set_revision(instance, &target.name);
+        }
     }
 }
 
@@ -79,10 +84,17 @@ fn check_change(state: &State, target: &Revision, version: Version) -> Result<()
     newest.into_iter().try_for_each(|from| upgrade::check_accounts(from, version, &target.config, accounts))
 }
 
+/// Returns a revision with the image of an instance's pod, which the instance's own revision may be about to replace.
+fn running<'a>(state: &'a State, instance: &Instance) -> Option<&'a Revision> {
+    let assigned = state.revision_of(instance);
+    let of_pod = |revision: &&Revision| instance.pod.as_ref().is_some_and(|pod| pod.hash == revision.pod_hash);
+    assigned.into_iter().chain(state.revisions.values()).find(of_pod).or(assigned)
+}
+
 /// Returns the name of the revision for an instance that has no data yet. A clone needs the donor's version, so such an
 /// instance starts with the primary's image and is updated afterward.
 pub(super) fn for_new_instance(state: &State, plan: &Plan) -> Option<String> {
-    let primary = state.primary_instance().and_then(|instance| state.revision_of(instance));
+    let primary = state.primary_instance().and_then(|instance| running(state, instance));
     let target = plan.target.as_ref().filter(|target| primary.is_none_or(|primary| primary.image == target.image));
     let has_source = !state.spec.standalone || primary.is_some() || !state.instances.iter().any(Instance::had_data);
     target.or(primary).filter(|_| has_source).map(|revision| revision.name.clone())

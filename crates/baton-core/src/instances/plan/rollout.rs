@@ -5,7 +5,7 @@ use super::{Plan, Step, scale};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    state::{Instance, Membership, Revision, State, Switchover},
+    state::{Instance, Membership, Primary, Revision, State, Switchover},
     upgrade,
 };
 
@@ -27,13 +27,26 @@ pub(super) fn needs_restart(instance: &Instance, revision: &Revision) -> bool {
     instance.pod.as_ref().is_some_and(|pod| pod.hash != revision.pod_hash) || static_options
 }
 
+/// Checks whether an instance's pod has the image and the options of its revision, and is not being deleted.
+pub(super) fn has_current_pod(state: &State, instance: &Instance) -> bool {
+    state.revision_of(instance).zip(instance.pod.as_ref()).is_some_and(|(revision, pod)| {
+        let configured = instance.report.as_ref().is_none_or(|report| report.config == revision.config);
+        pod.hash == revision.pod_hash && configured && !pod.deleting
+    })
+}
+
 /// Checks whether an instance's server runs with the image and all options of a revision.
 fn runs(instance: &Instance, revision: &Revision) -> bool {
+    instance.record.revision.as_ref() == Some(&revision.name) && is_configured(instance, revision)
+}
+
+/// The same, whatever the instance's record says.
+fn is_configured(instance: &Instance, revision: &Revision) -> bool {
     let configured = instance.report.as_ref().is_some_and(|report| {
         let rejected = report.problem.as_ref().is_some_and(|problem| problem.cause == Cause::InvalidConfig);
         report.phase == Phase::Running && report.config == revision.config && !rejected
     });
-    instance.record.revision.as_ref() == Some(&revision.name) && configured && !needs_restart(instance, revision)
+    configured && !needs_restart(instance, revision)
 }
 
 /// Checks whether an instance runs a revision and works.
@@ -44,38 +57,85 @@ pub(super) fn is_updated(instance: &Instance, revision: &Revision) -> bool {
 /// Plans the next step of the rolling update.
 pub(super) fn advance(state: &State, plan: &mut Plan) {
     let Some(target) = plan.target.clone().filter(|_| state.switchover != Switchover::Running) else { return };
-    let updatable = |instance: &&Instance| instance.had_data() && !is_too_new(instance, &target);
+    let updatable = |instance: &&Instance| {
+        let intact = instance.had_data() && !plan.has_fault(instance, Cause::DataLost);
+        intact && !is_too_new(instance, &target) && !is_being_upgraded(state, instance, &target, plan)
+    };
     let (mut assigned, waiting): (Vec<_>, Vec<_>) =
         state.active().filter(updatable).partition(|instance| instance.record.revision.as_ref() == Some(&target.name));
+    // A change that is reverted before it has reached the server costs nothing.
+    if let Some(instance) = waiting.iter().find(|instance| is_configured(instance, &target)) {
+        return plan.set_revision(instance, &target.name);
+    }
+    let proven = assigned.iter().any(|instance| runs(instance, &target));
     // Several instances are unfinished after a failover, or after a change was reverted.
     assigned.retain(|instance| !runs(instance, &target));
     assigned.sort_by_key(|instance| order(state, instance, plan));
-    if !assigned.is_empty() {
-        assigned.into_iter().any(|instance| update(state, instance, &target, plan));
+    if assigned.iter().any(|instance| update(state, instance, &target, plan)) {
         return;
     }
     let Some(next) = waiting.into_iter().min_by_key(|instance| order(state, instance, plan)) else { return };
-    if is_down(state, next, plan) || state.is_writable() && (!next.works() || others_work(state, next)) {
+    // An unfinished instance may be waiting for a broken one that needs the revision too.
+    if assigned.is_empty() || proven && !next.works() {
+        assign(state, next, &target, plan);
+    }
+}
+
+/// Gives the revision to the next instance, if the cluster can do without that instance.
+fn assign(state: &State, next: &Instance, target: &Revision, plan: &mut Plan) {
+    let new_pod = next.pod.as_ref().is_none_or(|pod| pod.hash != target.pod_hash);
+    if is_down(state, next, plan) || blocks_clones(state, next, plan) {
+        plan.set_revision(next, &target.name);
+    } else if next.is_primary() && new_pod && !is_alone(state) {
+        // The primary keeps its revision until it is a replica. Otherwise an eviction would upgrade it, and the upgrade
+        // could no longer be reverted.
+        if !next.is_exempt() && may_restart(state, next) {
+            switch_over(state, plan);
+        }
+    } else if state.is_writable() && (!next.works() || others_work(state, next)) {
         plan.set_revision(next, &target.name);
     }
 }
 
+/// Checks whether a server newer than the target's may be upgrading an instance's data. The record shows that later.
+fn is_being_upgraded(state: &State, instance: &Instance, target: &Revision, plan: &Plan) -> bool {
+    let Some(revision) = state.revision_of(instance) else { return false };
+    let newer = revision.version.zip(target.version).is_some_and(|(data, server)| upgrade::is_downgrade(data, server));
+    newer && instance.pod.as_ref().is_none_or(|pod| pod.hash == revision.pod_hash) && !cannot_start(instance, plan)
+}
+
+/// Checks whether an instance is a primary without replicas that must restart before new instances can clone it.
+fn blocks_clones(state: &State, instance: &Instance, plan: &Plan) -> bool {
+    let mut others = state.active().filter(|other| other.number != instance.number);
+    let only = instance.is_primary() && !others.clone().any(Instance::had_data);
+    only && others.any(|other| plan.has_fault(other, Cause::UnsupportedVersion))
+}
+
 fn order(state: &State, instance: &Instance, plan: &Plan) -> impl Ord + use<> {
     let acks = instance.server.as_ref().is_some_and(|server| server.acks);
-    (!is_down(state, instance, plan), instance.is_primary(), instance.is_exempt(), instance.works(), acks)
+    // An instance at which an earlier rollout has stopped goes first, so that failed revisions do not spread.
+    let settled = state.revision_of(instance).is_none_or(|revision| runs(instance, revision));
+    (!is_down(state, instance, plan), instance.is_primary(), instance.is_exempt(), instance.works(), settled, acks)
 }
 
 /// Checks whether an instance's server cannot start, so that restarting it disrupts nothing. This excludes a primary
 /// with replicas, which must not be upgraded before them.
 fn is_down(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let unresponsive = instance.server.as_ref().is_none_or(|server| !server.responds);
-    let cannot_start = match (&instance.pod, &instance.report) {
+    let same_image = state.revision_of(instance).map(|it| &it.image) == plan.target.as_ref().map(|it| &it.image);
+    let only = !state.active().any(|other| other.number != instance.number && other.had_data());
+    // A read-only primary may be waiting for a replica that is too old to replicate from it.
+    let older = |primary: &Primary| instance.version().is_some_and(|it| it.series() < primary.version.series());
+    let stranded = !instance.is_primary() && !state.is_writable() && state.primary().is_some_and(older);
+    stranded || unresponsive && cannot_start(instance, plan) && (!instance.is_primary() || only || same_image)
+}
+
+fn cannot_start(instance: &Instance, plan: &Plan) -> bool {
+    match (&instance.pod, &instance.report) {
         (None, _) => plan.fault_age_ms(instance) >= Some(MISSING_MS),
         (Some(pod), None) => pod.problem.is_some(),
         (Some(_), Some(report)) => report.phase != Phase::Running && report.problem.is_some(),
-    };
-    let same_image = state.revision_of(instance).map(|it| &it.image) == plan.target.as_ref().map(|it| &it.image);
-    unresponsive && cannot_start && (!instance.is_primary() || state.active().count() == 1 || same_image)
+    }
 }
 
 fn others_work(state: &State, instance: &Instance) -> bool {
@@ -94,11 +154,15 @@ fn update(state: &State, instance: &Instance, target: &Revision, plan: &mut Plan
         plan.steps.extend(due.then_some(Step::Configure(instance.number)));
         return due;
     }
-    let safe = is_down(state, instance, plan) || may_restart(state, instance);
-    if safe && instance.is_primary() && !is_down(state, instance, plan) && !is_alone(state) {
+    let in_place = is_down(state, instance, plan) || blocks_clones(state, instance, plan);
+    let safe = in_place || may_restart(state, instance);
+    if safe && instance.is_primary() && !in_place && !is_alone(state) {
         return switch_over(state, plan);
     }
     let waits = instance.is_primary() && instance.works() && state.spec.manual;
+    if safe && waits {
+        plan.progress = Some(format!("waiting for pod {} to be deleted", state.name_of(instance)));
+    }
     plan.steps.extend((safe && !waits).then_some(Step::DeletePod(instance.number, "it is being updated")));
     safe
 }
@@ -123,11 +187,16 @@ fn is_alone(state: &State) -> bool {
 pub(super) fn switch_over(state: &State, plan: &mut Plan) -> bool {
     let fits = |instance: &&Instance| {
         let promotable = instance.server.as_ref().is_some_and(|server| server.promotable && !server.primary);
-        promotable && instance.works() && !instance.is_exempt() && !scale::must_be_replaced(state, instance, plan)
+        let too_new = plan.target.as_ref().is_some_and(|target| is_too_new(instance, target));
+        promotable && instance.works() && !instance.is_exempt() && !too_new
     };
     let rank = |instance: &&Instance| {
         let updated = plan.target.as_ref().is_some_and(|target| runs(instance, target));
-        (!updated, instance.server.as_ref().is_none_or(|server| !server.acks))
+        (
+            scale::must_be_replaced(state, instance, plan),
+            !updated,
+            instance.server.as_ref().is_none_or(|server| !server.acks),
+        )
     };
     let to = state.active().filter(fits).min_by_key(rank).and_then(|instance| instance.pod.as_ref()?.address.clone());
     match (&state.switchover, to) {

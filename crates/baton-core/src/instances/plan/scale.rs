@@ -10,8 +10,7 @@ pub(super) fn add(state: &State, plan: &mut Plan) {
     let has_source = state.primary().is_some();
     let new_cluster = state.spec.standalone && join::may_initialize(state).is_ok();
     let Some(revision) = revision::for_new_instance(state, plan).filter(|_| has_source || new_cluster) else { return };
-    let replaces = state.active().any(|instance| instance.had_data() && must_be_replaced(state, instance, plan));
-    let wanted = state.spec.count + usize::from(replaces || surges(state, plan));
+    let wanted = state.spec.count + usize::from(replaces(state, plan) || surges(state, plan));
     let missing = wanted.saturating_sub(state.active().count());
     if let Some(problem) = storage::check_fit(state).err().filter(|_| missing > 0) {
         return plan.report(problem);
@@ -29,11 +28,16 @@ pub(super) fn must_be_replaced(state: &State, instance: &Instance, plan: &Plan) 
     too_new || storage::is_outdated(state, instance)
 }
 
-/// Checks whether a rolling restart needs an additional instance now.
+fn replaces(state: &State, plan: &Plan) -> bool {
+    state.active().any(|instance| instance.had_data() && must_be_replaced(state, instance, plan))
+}
+
+/// Checks whether a rolling restart needs an additional instance now. Replacements come first, because they need that
+/// instance too.
 fn surges(state: &State, plan: &Plan) -> bool {
     let spec = &state.spec;
     let needed = spec.surge || spec.standalone && spec.acks > 0 && spec.count <= spec.acks + 1;
-    let Some(target) = plan.target.as_ref().filter(|_| needed) else { return false };
+    let Some(target) = plan.target.as_ref().filter(|_| needed && !replaces(state, plan)) else { return false };
     // The additional instance stays until the last restarted one works again.
     let surged = state.active().count() > spec.count;
     let restarts = |instance: &Instance| {
@@ -51,7 +55,9 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
         return true;
     }
     let leaving = state.active().count() < state.instances.len();
-    if leaving || state.active().count() <= state.spec.count + usize::from(surges(state, plan)) {
+    // While a revision is being checked, it is not known whether its rollout needs the additional instance.
+    let checking = plan.target.is_none() && plan.problem.is_none();
+    if leaving || checking || state.active().count() <= state.spec.count + usize::from(surges(state, plan)) {
         return false;
     }
     let Some(instance) = least_useful(state, plan) else { return false };
