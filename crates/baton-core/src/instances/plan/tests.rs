@@ -1,1 +1,8 @@
-//! Tests of the planner.
+//! Tests of the planner against a deterministic model of its surroundings, which checks the invariants on every plan.
+
+mod controller;
+mod engine;
+mod invariants;
+mod random;
+mod scenarios;
+mod world;
