@@ -1,9 +1,10 @@
 #!/bin/bash
-# Runs Baton on a real Kubernetes with real MySQL servers: `make demo`. Kills the primary, freezes the next one, switches
-# over from the third, prints what the clients saw, and leaves everything running. A second run reuses what exists.
+# Runs `make demo`: creates a MySQL cluster from one short manifest, then kills, freezes, scales and updates it while
+# clients write. Prints what the clients noticed, and leaves everything running. A second run reuses what exists.
 #
 # usage: [CONTEXT=NAME IMAGES=REGISTRY/PATH] dev/demo.sh       see dev/README.md, "Cluster selection"
 #   BATON_BINARY, BATON_WRITERS_BINARY   use these programs instead of building them
+#   BATON_DEMO_MYSQL                     8.0, 8.4 or 9.7; default: 8.4, or 9.7 without micromamba
 set -euo pipefail
 # shellcheck source=dev/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -14,13 +15,12 @@ run() { "$dev/kubernetes/run.sh" "$dev/demo/$1.sh" "${@:2}"; }
 start=$(now_ms)
 "$dev/demo/prepare.sh"
 run install
-run servers
 run cluster
 run writers
-run strike KILL
-run return KILL
-run strike STOP
-run return STOP
-run switch
+run fail-primary kill
+run fail-primary freeze
+run scale 4
+run scale 3
+run update
 run report
 say "- demo done in $(seconds_since "$start") s"

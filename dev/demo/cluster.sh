@@ -1,15 +1,25 @@
 #!/bin/bash
-# Describes the servers to Baton in one MysqlCluster and waits until it would survive the loss
-# of its primary.
+# Applies shop.yaml, and waits for the servers, the database and the account. Reuses those of an earlier run.
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-hint="dev/kubectl -n $demo describe mysqlcluster $cluster"
-say "- creating the MysqlCluster ..."
-kube apply --server-side --filename "$here/cluster.yaml" >/dev/null
-# An unacknowledged failover from an earlier run would block the next one.
-kube annotate mysqlfailovers --all --overwrite mysql.baton.dev/acknowledged-by=demo >/dev/null
-await "the MysqlCluster to be Ready" "$hint" is_true Ready
-await "FailoverReady with $servers servers" "$hint" healthy
-kube get mysqlclusters >&2
+ready() { kube get "$1" orders --output json | query 'is_true("Ready")' --exit-status >/dev/null; }
+
+# An earlier run may have ended while a server was frozen.
+for pod in $(kube get pods --selector mysql.baton.dev/instance --output name); do
+  signal CONT "$pod" 2>/dev/null || true
+done
+acknowledge_failovers
+
+# Keep the image of an earlier run, because a change would start a rolling update.
+image="$(kube get mysqlcluster "$cluster" --ignore-not-found --output 'jsonpath={.spec.instances.image}')"
+yaml="$(sed "s|localhost/mysql:8.4|${image:-${IMAGES:-localhost}/mysql:$series}|" "$here/shop.yaml")"
+say "- applying this manifest ..."
+sed '/^#/d; s/^/    /' <<<"$yaml" >&2
+kube apply --server-side --force-conflicts --filename - <<<"$yaml" >/dev/null
+follow "the servers" healthy
+for kind in mysqldatabase mysqluser; do
+  await "the $kind" "dev/kubectl -n $demo describe $kind orders" ready "$kind"
+done
+kube get mysqlclusters,mysqldatabases,mysqlusers >&2

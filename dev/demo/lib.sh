@@ -9,10 +9,11 @@
 demo=baton-demo
 release=baton-demo
 cluster=shop
-servers=4
 results="$BATON_RUN/demo"
 here="$BATON_ROOT/dev/demo"
-export demo release cluster servers results here
+# The MySQL 8.4 image is built with micromamba.
+series="${BATON_DEMO_MYSQL:-$(command -v micromamba >/dev/null && echo 8.4 || echo 9.7)}"
+export demo release cluster results here series
 
 # kubectl: a single call that hangs must not block a wait forever.
 kubectl() { timeout --foreground "$(stall_limit)" kubectl "$@"; }
@@ -23,7 +24,7 @@ progress() {
   pod_progress "$demo"
   shop | jq -r '.status | (.conditions[]? | "\(.type) is \(.status) (\(.reason))"),
     (.servers[]? | "\(.address) is \(.state), role \(.role // "unknown")"),
-    (.lastFailover // empty | "\(.record) is \(.phase)")'
+    (.rollout.progress // empty), (.lastFailover // empty | "MysqlFailover \(.record) is \(.phase)")'
 }
 
 # await WHAT HINT COMMAND...: waits until COMMAND succeeds. If progress stalls, ends the script and suggests the command HINT.
@@ -47,63 +48,74 @@ rolled_out() {
     (.status | [.replicas, .updatedReplicas, .readyReplicas] | all(. == $wanted))' >/dev/null
 }
 
-# manifest FILE: with the images' names for the cluster in use.
-manifest() { sed "s|image: localhost/|image: ${IMAGES:-localhost}/|" "$1"; }
+# manifest FILE: prints FILE with the image names for the cluster in use.
+manifest() { sed -E "s|(image: \"?)localhost/|\1${IMAGES:-localhost}/|" "$1"; }
 
 shop() { kube get mysqlcluster "$cluster" --output json; }
 
-# is_true CONDITION: holds now, and not only for an earlier spec.
-is_true() {
-  shop | jq -e --arg type "$1" '.metadata.generation as $now | .status.conditions // [] |
-    any(.type == $type and .status == "True" and .observedGeneration == $now)' >/dev/null
+# query FILTER [OPTION...]: runs jq with the functions of demo.jq.
+query() { jq -r -L "$here" "include \"demo\"; $1" "${@:2}"; }
+
+# follow WHAT FILTER: prints each change of the instances until the jq FILTER is true for the MysqlCluster.
+follow() {
+  local since=$SECONDS printed=''
+  # These lines replace the periodic ones of wait_until.
+  wait_until "$1" progress show_and_test "$2" 2>&1 | sed -u '/^  waiting for /d' >&2 ||
+    die "for details, run: dev/kubectl -n $demo describe mysqlcluster $cluster"
 }
 
-# healthy: every server responds, one is the primary, all others replicate from it, and a failover is possible.
-healthy() {
-  shop | jq -e --argjson count "$servers" '.status | .primary as $primary | .servers // [] |
-    length == $count and all(.state == "Answering") and
-    all(.address == $primary or (.role == "Replica" and .source == $primary))' >/dev/null &&
-    is_true Ready && is_true FailoverReady
+show_and_test() {
+  local lines
+  mapfile -t lines < <(shop | query "overview, ($1)")
+  [ "${#lines[@]}" = 2 ] || return 1
+  [ "${lines[0]}" = "$printed" ] || say "$(printf '  %3d s  %s' $((SECONDS - since)) "${lines[0]}")"
+  printed=${lines[0]}
+  [ "${lines[1]}" = true ] || { sleep 0.5 && false; }
 }
 
-# quarantined ADDRESS: prints why this server is quarantined; fails if it is not.
-quarantined() {
-  shop | jq -re --arg address "$1" '.status.servers[] | select(.address == $address) | .problems // [] |
-    map(select(startswith("quarantined"))) | first // empty'
+# acknowledge_failovers: ends the cooldown, which would block the next failover.
+acknowledge_failovers() {
+  kube annotate mysqlfailovers --all --overwrite mysql.baton.dev/acknowledged-by=demo >/dev/null
 }
 
-# address_of POD: as the MysqlCluster names it.
-address_of() { kube get pod "$1" --output json | jq -r '.status.podIP + ":3306"'; }
-
-# pod_of ADDRESS: name of the pod that has this host:port.
-pod_of() {
-  kube get pods --selector app=shop --output json |
-    jq -re --arg ip "${1%:*}" '.items[] | select(.status.podIP == $ip) | .metadata.name'
-}
-
-# signal SIGNAL POD: to the server in the pod, as a crash or a hang would hit it.
+# signal SIGNAL POD: sends SIGNAL to mysqld in POD.
 # shellcheck disable=SC2016  # expanded in the pod
-signal() { kube exec "$2" -- sh -c 'kill "-$1" "$(pidof mysqld)"' signal "$1"; }
+signal() { kube exec "$2" --container mysql -- sh -c 'kill "-$1" $(pidof mysqld)' signal "$1"; }
 
 writers_path="/api/v1/namespaces/$demo/pods/writers:8080/proxy"
-export writers_path
-# What the writers saw until now, without the single rows.
-history() { kubectl get --raw "$writers_path/history"; }
-# post PATH TEXT: posts TEXT to the writers and prints their response.
+# get PATH, post PATH TEXT: send a request to the writers and print the response.
+get() { kubectl get --raw "$writers_path/$1"; }
 post() { kubectl create --raw "$writers_path/$1" --filename - <<<"$2"; }
 
-# noticed POD: the writers have left this pod's server for another.
-noticed() { history | jq -e --arg pod "$1." '.gaps | last | .from // "" | startswith($pod)' >/dev/null; }
+confirmed_rows() { get history | jq -e .acknowledged; }
+confirmed_more_than() { [ "$(confirmed_rows 2>/dev/null || echo 0)" -gt "$1" ]; }
 
-# keep NAME WHAT POD RECORD ADDRESS: saves the measurements of this change of the primary, from POD to ADDRESS, in
-# NAME.json, and prints a summary.
-keep() {
+# await_writes: waits until 100 more rows are confirmed.
+await_writes() {
+  local rows
+  rows="$(confirmed_rows)"
+  await "confirmed writes" "dev/kubectl -n $demo get endpointslices" confirmed_more_than $((rows + 100))
+}
+
+# begin_step NAME: the writers' history is divided into steps at these marks.
+begin_step() {
+  say "- $1 ..."
+  post mark "$1" >/dev/null
+}
+
+# measure: looks for every confirmed row on the current primary, and saves the figures of each step in steps.json.
+measure() {
   mkdir -p "$results"
-  jq -n --arg what "$2" --arg pod "$3" --arg new "$(pod_of "$5")" \
-    --argjson record "$(kube get mysqlfailover "$4" --output json)" \
-    --argjson history "$(history)" --argjson verdict "$(post check "$5")" \
-    '{what: $what, pod: $pod, new: $new, record: $record.metadata.name, phase: $record.status.phase,
-      timings: $record.status.timings, gap_ms: ($history.gaps | last | .gap_ms), changes: ($history.gaps | length),
-      acknowledged: $verdict.acknowledged, lost: ($verdict.lost | length)}' >"$results/$1.json"
-  jq -r '"  \(.new) is the primary; writes were unavailable for \(.gap_ms | round) ms; \(.lost) rows lost"' "$results/$1.json" >&2
+  post check "$(shop | jq -r .status.primary)" >"$results/check.json"
+  # shellcheck disable=SC2016  # a variable of jq
+  get history/full | query 'steps($check[0].lost)' --slurpfile check "$results/check.json" >"$results/steps.json"
+}
+
+# end_step: waits until the cluster is healthy, and prints what the writers noticed since begin_step.
+end_step() {
+  follow "a healthy cluster" healthy
+  await_writes
+  measure
+  query 'last | "  writers: longest pause \(.pause_ms) ms, \(.failed) failed inserts, \(.lost) confirmed rows lost"' \
+    "$results/steps.json" >&2
 }

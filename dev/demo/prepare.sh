@@ -2,11 +2,16 @@
 # Starts the cluster and loads the images of the demo. Everything that does not need Baton's programs is done while they
 # compile.
 set -euo pipefail
-# shellcheck source=dev/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=dev/demo/lib.sh
+. "$(dirname "$0")/lib.sh"
 
 dev="$BATON_ROOT/dev"
 
+case $series in
+  8.0 | 8.4) image="mysql-$series" ;;
+  9.7) image=mysql ;;
+  *) die "there is no image of MySQL $series; set BATON_DEMO_MYSQL to 8.0, 8.4 or 9.7" ;;
+esac
 for program in "${BATON_BINARY:-}" "${BATON_WRITERS_BINARY:-}"; do
   if [ -z "$program" ]; then
     command -v cargo >/dev/null || die "cargo is missing; install Rust from https://rustup.rs"
@@ -24,7 +29,7 @@ trap 'kill -- "-$build" 2>/dev/null || true' EXIT
 
 "$dev/tools.sh"
 "$dev/kubernetes/start.sh"
-"$dev/images/load.sh" mysql
+"$dev/images/load.sh" "$image"
 wait "$build" || die "the build of Baton failed; see $BATON_RUN/demo/build.log"
 trap - EXIT
 "$dev/images/load.sh" baton writers

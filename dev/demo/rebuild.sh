@@ -1,6 +1,6 @@
 #!/bin/bash
-# Rebuilds a quarantined server manually: puts it under maintenance, clones the primary, and ends the maintenance. This
-# discards its errant transactions, which were never confirmed to a client. In production, export them first.
+# Rebuilds a quarantined server of servers.yaml for tests/e2e: puts it under maintenance, clones the primary, and ends the
+# maintenance. This discards its errant transactions, which were never confirmed to a client.
 #
 # usage: dev/demo/rebuild.sh POD
 set -euo pipefail
@@ -11,6 +11,7 @@ pod="${1:?usage: dev/demo/rebuild.sh POD}"
 primary="$(shop | jq -r .status.primary)"
 hint="dev/kubectl -n $demo logs $pod"
 
+address_of() { kube get pod "$1" --output json | jq -r '.status.podIP + ":3306"'; }
 maintain() { kube patch mysqlcluster "$cluster" --type=merge --patch "$1" >/dev/null; }
 
 # restarts: of the pod's container so far.

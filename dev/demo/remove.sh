@@ -5,7 +5,8 @@ set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# Delete the MysqlClusters first, so that Baton can still clean up their objects.
+# Delete these first, while Baton still runs and can remove their finalizers.
+kube delete mysqlusers,mysqldatabases --all --ignore-not-found >&2 || true
 kube delete mysqlclusters --all --ignore-not-found >&2 || true
 helm uninstall "$release" --namespace "$demo" --ignore-not-found >&2
 delete namespace "$demo"

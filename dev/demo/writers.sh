@@ -4,11 +4,7 @@ set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-hint="dev/kubectl -n $demo logs writers"
-write_progress() { progress; history | jq -r '"\(.acknowledged) rows committed"'; }
-acknowledged() { history 2>/dev/null | jq -e '.acknowledged > 200' >/dev/null; }
-
-say "- starting 8 writers that write through the Service $cluster-primary ..."
+say "- starting 8 writers that connect through the Service $cluster with the Secret orders-db ..."
 delete pod writers
 manifest "$here/writers.yaml" | kube apply --server-side --filename - >/dev/null
-wait_until "the first 200 rows" write_progress acknowledged || die "for details, run: $hint"
+await "the first 200 rows" "dev/kubectl -n $demo logs writers" confirmed_more_than 200

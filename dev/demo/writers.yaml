@@ -17,12 +17,18 @@ spec:
   - name: writers
     image: localhost/baton-writers:dev
     # The rate is low enough that a rebuilt replica catches up on a busy machine.
-    args: [serve, "--addresses=shop-primary:3306", --writers=8, --rate=10]
+    args: [serve, "--addresses=$(HOST):$(PORT)", "--database=$(DATABASE)", --writers=8, --rate=10]
     env:
+    - name: HOST
+      valueFrom: {secretKeyRef: {name: orders-db, key: host}}
+    - name: PORT
+      valueFrom: {secretKeyRef: {name: orders-db, key: port}}
+    - name: DATABASE
+      valueFrom: {secretKeyRef: {name: orders-db, key: database}}
     - name: BATON_WRITERS_USER
-      valueFrom: {secretKeyRef: {name: shop-accounts, key: APP_USER}}
+      valueFrom: {secretKeyRef: {name: orders-db, key: username}}
     - name: BATON_WRITERS_PASSWORD
-      valueFrom: {secretKeyRef: {name: shop-accounts, key: APP_PASSWORD}}
+      valueFrom: {secretKeyRef: {name: orders-db, key: password}}
     resources:
       requests: {cpu: 50m}
     ports: [{containerPort: 8080}]
