@@ -12,8 +12,15 @@ for pod in $(kube get pods --selector mysql.baton.dev/instance --output name); d
 done
 acknowledge_failovers
 
+earlier="$(kube get mysqlcluster "$cluster" --ignore-not-found --output json)"
+# Baton stops replacing instances while it retains two claims.
+for claim in $(jq -r '.status.rollout.retainedClaims[]?.name' <<<"$earlier"); do
+  say "- deleting the claim $claim, which was retained in an earlier run ..."
+  delete persistentvolumeclaim "$claim"
+done
+
 # Keep the image of an earlier run, because a change would start a rolling update.
-image="$(kube get mysqlcluster "$cluster" --ignore-not-found --output 'jsonpath={.spec.instances.image}')"
+image="$(jq -r '.spec.instances.image // empty' <<<"$earlier")"
 yaml="$(sed "s|localhost/mysql:8.4|${image:-${IMAGES:-localhost}/mysql:$series}|" "$here/shop.yaml")"
 say "- applying this manifest ..."
 sed '/^#/d; s/^/    /' <<<"$yaml" >&2

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Kills or freezes the primary's mysqld. Waits for the failover, and until the old primary is back as a replica.
+# Kills or freezes the primary's mysqld. Waits for the failover, and until the old primary is a replica or is replaced.
 #
 # usage: dev/demo/fail-primary.sh kill|freeze
 set -euo pipefail
