@@ -6,7 +6,7 @@
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-demo: ## Kill and freeze a primary on a real Kubernetes, and see what clients notice (root)
+demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale and update it under writers (root)
 	dev/demo.sh
 
 demo-down: ## Remove everything that the demo made

@@ -64,14 +64,16 @@ run_stage() {
 }
 
 start_in_background() {
-  say "== $1 starts in the background; its output follows the last stage of the gate"
+  say "== $1 starts in the background; its output follows later"
   setsid dev/test/background.sh "$1" "$BATON_TEST_RUN/$1.seconds" >"$BATON_TEST_RUN/$1.log" 2>&1 &
   background[$1]=$!
 }
 
+# finish_background STAGE...: waits for those of the stages that run in the background, and prints their output.
 finish_background() {
   local stage status
-  for stage in "${!background[@]}"; do
+  for stage in "$@"; do
+    [ -n "${background[$stage]:-}" ] || continue
     say "== $stage"
     tail --lines=+1 --follow --pid="${background[$stage]}" "$BATON_TEST_RUN/$stage.log" >&2
     status=0
@@ -88,11 +90,13 @@ for stage in "${stages[@]}"; do
     continue
   fi
   # The stages after the gate need Cargo, which the linters keep locked.
-  [[ " ${gate[*]} " == *" $stage "* ]] || finish_background
+  [[ " ${gate[*]} " == *" $stage "* ]] || finish_background oldest sources
+  # The control plane of oldest has a high priority, and would stall the first tests on real servers.
+  [ "$stage" != servers ] || finish_background oldest
   run_stage "$stage"
   [ "$stage $failed" != 'build 1' ] || break
 done
-finish_background
+finish_background oldest sources
 
 say "== summary"
 printf '%s\n' "${results[@]}" >&2

@@ -38,12 +38,12 @@ node_with() {
   BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
 }
 
-# operator_for_instances IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
+# operator_for_instances LEASE_TIER IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
 operator_for_instances() {
-  dev/images/load.sh "$@"
+  dev/images/load.sh "${@:2}"
   # The CRDs may remain from the release of tests/e2e.
   dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace --take-ownership \
-    --set image.tag=dev,replicaCount=2,instances.enabled=true,users.enabled=true --wait --timeout 300s >/dev/null
+    --set image.tag=dev,replicaCount=2,instances.enabled=true,users.enabled=true --set "lease.tier=$1" --wait --timeout 300s >/dev/null
 }
 
 # Builds the tests once per run and lists them. With that list nextest does not call Cargo, which the linters keep locked.
@@ -106,6 +106,8 @@ stage_oldest() {
 }
 
 stage_servers() {
+  # Writing back the build and the downloads can block reads of programs for seconds.
+  sync
   kubernetes servers 1.34 --control-plane
   dev/kubernetes/enter.sh dev/lifecycle.sh
   use_memory
@@ -119,21 +121,21 @@ stage_e2e() {
   nextest 'binary(=e2e)' --no-tests "${empty:-fail}" || status=1
   dev/helm uninstall baton --namespace baton-demo --ignore-not-found --wait
   dev/kubectl delete namespace baton-demo --ignore-not-found --wait=false
-  operator_for_instances mysql-8.4
+  operator_for_instances Relaxed mysql-8.4
   nextest "$smoke" --no-tests "${empty:-fail}" || status=1
   return "$status"
 }
 
 stage_instances() {
   node_with instances 1.34
-  operator_for_instances mysql-8.0 mysql-8.4
+  operator_for_instances Relaxed mysql-8.0 mysql-8.4
   nextest "binary(=instances) & not ($smoke)" --success-output final
 }
 
 stage_benchmark() {
   [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
   node_with benchmark 1.34 "${BATON_BINARY:-$PWD/target/release/baton}"
-  operator_for_instances mysql-8.4
+  operator_for_instances Fast mysql-8.4
   nextest 'binary(=instances) & test(/^benchmark::/)' --run-ignored all --no-capture
 }
 

@@ -51,7 +51,7 @@ impl Node {
         let turn = TURN.lock().await;
         let node = Self { _turn: turn };
         install(chart, values).await;
-        let file = |name| format!("{}/dev/demo/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let file = |name| format!("{}/dev/test/e2e/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         kubectl(&["apply", "--server-side", "-f", &file("servers")]).await;
         kubectl(&["rollout", "status", "statefulset/db", "--timeout=180s"]).await;
         kubectl(&["apply", "--server-side", "-f", &file("cluster")]).await;

@@ -121,7 +121,7 @@ pub async fn kill_primary(node: &Node) {
         }
         // The old primary has errant transactions that were never confirmed to a client.
         Fate::Quarantined => {
-            let rebuild = concat!(env!("CARGO_MANIFEST_DIR"), "/dev/demo/rebuild.sh");
+            let rebuild = concat!(env!("CARGO_MANIFEST_DIR"), "/dev/test/e2e/rebuild.sh");
             assert_eq!(read_only(&pod).await, "1");
             run(rebuild, &[&pod], "").await;
         }

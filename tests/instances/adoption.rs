@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::fixture::{Cluster, MYSQL_9_7, commands::path, holds, items, small_instances, text, until};
 
-/// Starts three of the demo's servers, which have the writers' account, and a `MysqlCluster` for them.
+/// Starts three of the servers of `tests/e2e`, which have the writers' account, and a `MysqlCluster` for them.
 pub fn start_outside_servers(cluster: &Cluster, tier: &str) {
-    let servers = std::fs::read_to_string(path("dev/demo/servers.yaml")).unwrap();
+    let servers = std::fs::read_to_string(path("dev/test/e2e/servers.yaml")).unwrap();
     assert!(servers.contains("replicas: 4"));
     cluster.apply(&servers.replace("replicas: 4", "replicas: 3"));
     cluster.kubectl(&["rollout", "status", "statefulset/db", "--timeout=280s"]);

@@ -45,7 +45,7 @@ pub fn small_instances(image: &str) -> Value {
 pub fn small_spec(more: &Value) -> Value {
     let mut instances = small_instances(MYSQL_8_4);
     json_patch::merge(&mut instances, more);
-    json!({ "instances": instances, "detection": { "tier": "Standard" } })
+    json!({ "instances": instances, "detection": { "tier": "Relaxed" } })
 }
 
 impl Cluster {

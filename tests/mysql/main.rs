@@ -19,6 +19,7 @@ mod fixtures;
 mod grants;
 mod hung;
 mod installations;
+mod instance;
 mod limits;
 mod network;
 mod operations;

@@ -82,10 +82,7 @@ mod tests {
     #[test]
     fn amounts_follow_the_kubernetes_suffixes() {
         let amount = |text: &str| Quantity(text.to_owned()).amount();
-        assert_eq!(
-            ["1.5Gi", "2G", "1500m", "7"].map(amount),
-            [Some(3 << 29), Some(2_000_000_000), Some(2), Some(7)]
-        );
+        assert_eq!(["1.5Gi", "2G", "1500m", "7"].map(amount), [Some(3 << 29), Some(2_000_000_000), Some(2), Some(7)]);
         assert_eq!(["", "Gi", "1GB", "-1"].map(amount), [None; 4]);
     }
 

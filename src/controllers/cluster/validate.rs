@@ -329,13 +329,13 @@ pub fn validate(
 
 fn instance_policy(cluster: &MysqlCluster, secrets: &Secrets) -> Result<InstancePolicy, SecretError> {
     let spec = &cluster.spec;
-    let Some(instances) = spec.instances.as_ref().filter(|_| spec.has_only_instances()) else {
+    if !spec.has_only_instances() {
         return Ok(InstancePolicy::default());
-    };
+    }
     let generated = spec.credentials.secret_name == wire::instances::names::operator_secret(&cluster.name_any());
     let user = secrets.credentials.text_opt("replication-username")?.filter(|_| generated);
     Ok(InstancePolicy {
-        asynchronous: instances.count <= 2 && spec.durability.mode == wire::DurabilityMode::AsFound,
+        asynchronous: spec.durability.mode == wire::DurabilityMode::AsFound,
         replication_user: user.map(|user| user.expose_secret().to_owned()),
     })
 }

@@ -69,9 +69,23 @@ pub(crate) fn servers<'a>(
     pods.into_iter().filter_map(server).collect()
 }
 
-/// Returns why the engine must not run, if the cluster has only instances and none of them is a member.
+/// Checks whether a new `MysqlCluster` may have found claims whose servers have not started. One of them may be the
+/// primary, and without it the engine could take a stale outside server for the primary.
+fn awaits_found_claims(cluster: &MysqlCluster) -> bool {
+    let waits = |instance: &InstanceStatus| instance.membership == Membership::Pending && instance.version.is_some();
+    let unknown = cluster.status.as_ref().is_none_or(|status| {
+        status.primary.is_none() && (status.rollout.is_none() || status.instances.iter().any(waits))
+    });
+    unknown && cluster.spec.instances.as_ref().is_some_and(|spec| !spec.stopped)
+}
+
+/// Returns why the engine must not run, if it would not see the servers that have the cluster's data.
 pub(crate) fn without_servers(cluster: &MysqlCluster) -> Option<Problem> {
-    if !cluster.spec.has_only_instances() || members(cluster).next().is_some() {
+    let waits = match cluster.spec.has_only_instances() {
+        true => members(cluster).next().is_none(),
+        false => awaits_found_claims(cluster),
+    };
+    if !waits {
         return None;
     }
     let (category, message) = match cluster.spec.instances.as_ref().is_some_and(|spec| spec.stopped) {
@@ -97,4 +111,33 @@ pub(crate) fn adoption_rule(cluster: &MysqlCluster) -> Option<(RuleMatch, Promot
         RuleMatch { labels, ..RuleMatch::default() },
         if moved { PromotionRule::Prefer } else { PromotionRule::PreferNot },
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn engine_waits(status: &Value) -> bool {
+        let instances = json!({ "image": "mysql:8.4", "storage": { "size": "1Gi" } });
+        let spec =
+            json!({ "servers": [{ "host": "db" }], "credentials": { "secretName": "a" }, "instances": instances });
+        let cluster = json!({ "metadata": { "name": "shop" }, "spec": spec, "status": status });
+        without_servers(&serde_json::from_value(cluster).unwrap()).is_some()
+    }
+
+    #[test]
+    fn recreated_cluster_with_outside_servers_waits_for_the_instances_with_data() {
+        let status = |membership: &str, version: Option<&str>, primary: Option<&str>| {
+            let instance = json!({ "name": "shop-1", "state": "", "membership": membership, "version": version });
+            let rollout = json!({ "count": 1, "ready": "", "updated": 0, "selector": "", "lastNumber": 1 });
+            json!({ "instances": [instance], "rollout": rollout, "primary": primary })
+        };
+        assert!(engine_waits(&Value::Null) && engine_waits(&status("Pending", Some("8.4.2"), None)));
+        assert!(!engine_waits(&status("Joining", Some("8.4.2"), None)));
+        assert!(!engine_waits(&status("Pending", None, None)));
+        assert!(!engine_waits(&status("Pending", Some("8.4.2"), Some("db:3306"))));
+        assert!(!engine_waits(&json!({ "primary": "db:3306" })));
+    }
 }

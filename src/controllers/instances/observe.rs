@@ -90,8 +90,7 @@ pub(super) async fn template(
 ) -> Result<Result<Option<PodTemplateSpec>, Problem>, CallError> {
     let Some(name) = &cluster.spec.pod_template_name else { return Ok(Ok(None)) };
     let api: Api<PodTemplate> = Api::namespaced(client.clone(), &cluster.key.namespace);
-    let missing =
-        || Problem::new(Cause::InvalidSpec, format!("PodTemplate {name} does not exist; no pod can be created"));
+    let missing = || Problem::new(Cause::InvalidSpec, format!("PodTemplate {name} does not exist"));
     Ok(call("read the PodTemplate", api.get_opt(name)).await?.map(|found| found.template).ok_or_else(missing))
 }
 

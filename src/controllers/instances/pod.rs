@@ -22,7 +22,10 @@ use crate::{
         mysql_cluster::instances::{Resources, names, status::RevisionStatus},
         quantity::Quantity,
     },
-    core::instances::protocol,
+    core::instances::{
+        cause::{Cause, Problem},
+        protocol,
+    },
     k8s::jobs::pod::{mount, restricted_container_context, restricted_pod_context, secret_volume, text},
 };
 
@@ -38,13 +41,28 @@ const PROGRAM_FOLDER: &str = "/baton";
 
 /// The inputs of a pod.
 pub(super) struct PodBuilder<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) settings: &'a InstanceSettings,
-    pub(super) template: Option<&'a PodTemplateSpec>,
-    pub(super) revision: &'a RevisionStatus,
+    cluster: &'a Cluster,
+    settings: &'a InstanceSettings,
+    template: Option<PodTemplateSpec>,
+    revision: &'a RevisionStatus,
 }
 
-impl PodBuilder<'_> {
+impl<'a> PodBuilder<'a> {
+    /// Uses the revision's copy of the PodTemplate, so that an edit reaches only the instances that are updated.
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        settings: &'a InstanceSettings,
+        revision: &'a RevisionStatus,
+    ) -> Result<Self, Problem> {
+        let template = revision.pod_template.as_deref().map(serde_json::from_str).transpose().map_err(|error| {
+            Problem::new(
+                Cause::InvalidSpec,
+                format!("the PodTemplate of revision {} is invalid: {error}", revision.name),
+            )
+        })?;
+        Ok(Self { cluster, settings, template, revision })
+    }
+
     /// Builds the pod of an instance. It has no liveness or startup probe, because crash recovery, a clone and an
     /// upgrade take as long as they take.
     pub(super) fn instance(&self, number: u32) -> Pod {
@@ -91,13 +109,13 @@ impl PodBuilder<'_> {
 
     /// Adds the template's labels and annotations. Baton's own take precedence.
     fn metadata(&self, own: ObjectMeta) -> ObjectMeta {
-        let template = self.template.and_then(|template| template.metadata.clone()).unwrap_or_default();
+        let template = self.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default();
         let labels = template.labels.into_iter().flatten().chain(own.labels.clone().into_iter().flatten());
         ObjectMeta { labels: Some(labels.collect()), annotations: template.annotations, ..own }
     }
 
     fn template_spec(&self) -> Option<&PodSpec> {
-        self.template?.spec.as_ref()
+        self.template.as_ref()?.spec.as_ref()
     }
 
     /// Returns the template's pod spec with the `mysql` container and the init container first.
@@ -284,8 +302,7 @@ mod tests {
             platform_user: false,
         };
         let revision = cluster.target(template.as_ref()).unwrap();
-        let builder =
-            PodBuilder { cluster: &cluster, settings: &settings, template: template.as_ref(), revision: &revision };
+        let builder = PodBuilder::new(&cluster, &settings, &revision).unwrap();
         [json!(builder.instance(2)), json!(builder.check())]
     }
 

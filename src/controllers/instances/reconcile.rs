@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     InstanceSettings,
+    accounts::Generated,
     engine_view::{EngineView, Marks},
     observe,
     spec::Cluster,
@@ -200,22 +201,15 @@ impl InstanceController {
             observed: &observed,
             state: &state,
             resources: &resources,
-            template: &template,
+
             target,
             managers,
             accounts: support.accounts.as_ref(),
         };
         let executed = Box::pin(self.execute(&executor, &plan)).await;
-        if !state.spec.paused && !view.is_some_and(EngineView::is_recovering) {
-            if let Some(view) = view {
-                upkeep::purge(&executor, view, &mut self.purged_at).await?;
-            }
-            if let Some(accounts) = &mut accounts {
-                Box::pin(upkeep::accounts(&executor, view, accounts)).await?;
-            }
-        }
+        let maintained = Box::pin(self.maintain(&executor, view, accounts.as_mut())).await;
         support.accounts = accounts;
-        executed?;
+        executed.and(maintained)?;
         let recovered = self.failure.take().is_some();
         Ok(if recovered { BUSY } else { pause(&state, &plan) })
     }
@@ -247,9 +241,30 @@ impl InstanceController {
         result.and(Box::pin(executor.clean_up()).await)
     }
 
+    /// Purges binary logs and updates the accounts. A failure of one does not skip the other.
+    async fn maintain(
+        &mut self,
+        executor: &Executor<'_>,
+        view: Option<&EngineView>,
+        accounts: Option<&mut Generated>,
+    ) -> Result<(), Failure> {
+        if executor.state.spec.paused || view.is_some_and(EngineView::is_recovering) {
+            return Ok(());
+        }
+        let purged = match view {
+            Some(view) => upkeep::purge(executor, view, &mut self.purged_at).await,
+            None => Ok(()),
+        };
+        match accounts {
+            Some(accounts) => upkeep::accounts(executor, view, accounts).await.and(purged),
+            None => purged,
+        }
+    }
+
     async fn engine_view(&mut self) -> Result<Option<EngineView>, Failure> {
         let Some(handle) = self.shared.registry.handle(&self.key) else { return Ok(None) };
-        let state = handle.query().await.filter(|state| state.view.is_some());
+        // Without pods there is nothing to probe, and the pods must still be created.
+        let state = handle.query().await.filter(|state| state.view.is_some() || state.snapshot.servers.is_empty());
         let state =
             state.ok_or_else(|| Failure::Transient("the cluster's task has not probed the servers".to_owned()))?;
         Ok(Some(EngineView::new(state, &mut self.marks)))

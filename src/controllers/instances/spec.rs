@@ -33,6 +33,8 @@ use crate::{
 const SIZE_MIN: u64 = 512 << 20;
 /// Maximum size of all options together, in bytes. They are passed in one environment variable.
 const CONFIG_MAX: usize = 32 * 1024;
+/// Maximum size of the PodTemplate as JSON, in bytes. Each revision in the status has a copy.
+const TEMPLATE_MAX: usize = 32 * 1024;
 
 /// A `MysqlCluster` with instances, as it was just read.
 #[derive(Debug, Clone)]
@@ -102,6 +104,10 @@ impl Cluster {
         if json!(config).to_string().len() > CONFIG_MAX {
             return Err(Problem::new(Cause::InvalidConfig, "spec.instances.config is larger than 32 KiB"));
         }
+        let pod_template = template.map(|template| json!(template).to_string());
+        if pod_template.as_ref().is_some_and(|text| text.len() > TEMPLATE_MAX) {
+            return Err(Problem::new(Cause::InvalidSpec, "the PodTemplate is larger than 32 KiB"));
+        }
         // Removing the annotation, as a GitOps tool may do, is no request for a restart.
         let last = || self.rollout.revisions.last()?.restart.clone();
         let restart =
@@ -115,6 +121,7 @@ impl Cluster {
             version: None,
             config,
             resources,
+            pod_template,
             restart,
         })
     }
@@ -224,6 +231,17 @@ pub(super) mod tests {
             cluster(&json!({ "config": { "sql_mode": ["a"] } })).target(None).unwrap_err().cause,
             Cause::InvalidConfig
         );
+    }
+
+    #[test]
+    fn revision_keeps_its_template_up_to_the_limit() {
+        let template = |bytes| {
+            serde_json::from_value(json!({ "metadata": { "annotations": { "a": "x".repeat(bytes) } } })).unwrap()
+        };
+        let (cluster, small) = (cluster(&json!({})), template(10));
+        let stored = cluster.target(Some(&small)).unwrap().pod_template.unwrap();
+        assert_eq!(serde_json::from_str::<PodTemplateSpec>(&stored).unwrap(), small);
+        assert!(cluster.target(Some(&template(TEMPLATE_MAX))).unwrap_err().message.contains("32 KiB"));
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl Rendering<'_> {
             state: instance.map_or("Pending", |instance| activity(instance, self.cluster.spec.stopped)).to_owned(),
             role: instance.and_then(|instance| instance.server.as_ref()).map(|_| role.to_owned()),
             address: instance.and_then(|instance| Some(instance.pod.as_ref()?.address.as_ref()?.to_string())),
-            version: record.version.map(|version| version.to_string()),
+            version: record.version.or_else(|| instance?.version()).map(|version| version.to_string()),
             revision: record.revision.clone(),
             clone_percent: clone.map(|clone| clone.percent / 5 * 5),
             volume_used_percent: report.and_then(|report| report.volume).map(|volume| volume.used_percent() / 5 * 5),

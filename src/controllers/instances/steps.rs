@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt::Debug};
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api, Resource,
     api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions},
@@ -73,7 +73,7 @@ pub(super) struct Executor<'a> {
     pub(super) observed: &'a Observed,
     pub(super) state: &'a State,
     pub(super) resources: &'a ClusterResources,
-    pub(super) template: &'a Result<Option<PodTemplateSpec>, Problem>,
+
     pub(super) target: Option<&'a RevisionStatus>,
     pub(super) managers: &'a Managers,
     pub(super) accounts: Option<&'a Generated>,
@@ -116,7 +116,7 @@ impl Executor<'_> {
             }
             Step::Clone(number, donor) => self.send(*number, protocol::CLONE, &self.clone_request(donor)?).await?,
             Step::Configure(number) => {
-                self.send(*number, protocol::CONFIGURE, &self.builder(self.revision(*number))?.revision.config).await?
+                self.send(*number, protocol::CONFIGURE, &required(self.revision(*number))?.config).await?
             }
             Step::SwitchOver(to) => {
                 let request = switchover::request(self.cluster, &self.resources.objects.switchovers, to);
@@ -178,9 +178,7 @@ impl Executor<'_> {
     }
 
     fn builder<'a>(&'a self, revision: Option<&'a RevisionStatus>) -> Result<PodBuilder<'a>, Failure> {
-        let revision = revision.ok_or_else(|| Failure::Transient("the instance has no revision".to_owned()))?;
-        let template = self.template.as_ref().map_err(Problem::clone)?.as_ref();
-        Ok(PodBuilder { cluster: self.cluster, settings: self.settings, template, revision })
+        Ok(PodBuilder::new(self.cluster, self.settings, required(revision)?)?)
     }
 
     async fn create<K>(&self, what: &'static str, object: &K) -> Result<(), CallError>
@@ -280,4 +278,8 @@ impl Executor<'_> {
         event.emit(&self.shared.metrics);
         event.kubernetes().iter().for_each(|event| self.shared.events.cluster(key, &self.cluster.uid, event));
     }
+}
+
+fn required(revision: Option<&RevisionStatus>) -> Result<&RevisionStatus, Failure> {
+    revision.ok_or_else(|| Failure::Transient("the instance has no revision".to_owned()))
 }

@@ -88,7 +88,7 @@ pub(super) async fn apply(sql: &mut Sql, request: &Accounts) -> Result<(), SqlEr
             continue;
         }
         let failed = |error: SqlError| {
-            let error = error.without(&account.password);
+            let error = error.without(&account.user, &account.password);
             SqlError { message: format!("failed to set up the account {}: {error}", account.user), ..error }
         };
         // A `CREATE USER` that fails is not logged, but its error would not say what to do.

@@ -38,7 +38,7 @@ const PROGRESS: &str =
 /// dead, so the partial copy can be deleted.
 pub(super) async fn run(manager: &Manager, scratch: &mut Scratch, request: &CloneRequest) -> Result<Config, Problem> {
     let failed = |why: String| {
-        let why = SqlError::other(why).without(&request.password);
+        let why = SqlError::other(why).without(&request.user, &request.password);
         Problem::new(Cause::CloneFailed, format!("failed to clone {}: {why}", request.donor))
     };
     let donor = Donor::new(request).map_err(failed)?;

@@ -27,7 +27,6 @@ const SCRATCH: &[(&str, &str)] = &[
     ("loose_sha256_password_auto_generate_rsa_keys", "OFF"),
     ("caching_sha2_password_auto_generate_rsa_keys", "OFF"),
     ("innodb_buffer_pool_size", "64M"),
-    ("innodb_buffer_pool_dump_at_shutdown", "OFF"),
     ("innodb_buffer_pool_load_at_startup", "OFF"),
     ("innodb_log_buffer_size", "4M"),
     ("loose_innodb_redo_log_capacity", "32M"),

@@ -7,7 +7,10 @@ use tokio::time::timeout;
 
 use super::image::OLDEST;
 use crate::{
-    core::{instances::protocol::Password, report::redact::redact},
+    core::{
+        instances::protocol::Password,
+        report::redact::{redact, unlike_user},
+    },
     mysql::dialect,
 };
 
@@ -44,9 +47,9 @@ impl SqlError {
         self.code.is_some_and(|code| codes.contains(&code))
     }
 
-    /// Removes a password from the message, which can quote the statement.
-    pub(super) fn without(self, password: &Password) -> Self {
-        Self { message: redact(&self.message, [password.0.as_str()]), ..self }
+    /// Removes the password of an account from the message, which can quote the statement.
+    pub(super) fn without(self, user: &str, password: &Password) -> Self {
+        Self { message: redact(&self.message, unlike_user((user, &password.0))), ..self }
     }
 }
 

@@ -93,7 +93,12 @@ impl Event for InstanceStep<'_> {
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         // The action names the instance, because Events that differ only in their note are aggregated into one.
         let action = format!("Reconcile/{}", self.instance);
-        vec![KubernetesEvent::new(EventType::Normal, self.reason, &action, self.note)]
+        vec![KubernetesEvent::new(
+            EventType::Normal,
+            self.reason,
+            &action,
+            &format!("{}: {}", self.instance, self.note),
+        )]
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use baton::{cli::Cli, http::openapi};
+use baton::{api::MysqlClusterSpec, cli::Cli, http::openapi};
 use clap::CommandFactory;
 use serde_json::{Value, json};
 
@@ -52,11 +52,36 @@ fn a_narrowed_schema_is_detected() {
     assert_eq!(narrowed("", &then, &now), found);
 }
 
+/// Defaults that differ for instances, so that the operator applies them instead of the API server.
+const DEFAULTS_IN_CODE: [(&str, &str); 5] = [
+    ("durability", "mode"),
+    ("detection", "tier"),
+    ("detection", "replicationSettings"),
+    ("failover", "readOnlyPrimary"),
+    ("failover", "rebuild"),
+];
+
+/// Removes [`DEFAULTS_IN_CODE`] from the released schema of `MysqlCluster.spec`, after checking that a released manifest
+/// still gets each of them.
+fn check_defaults_in_code(schema: &mut Value) {
+    let manifest = json!({ "servers": [{ "host": "db" }], "credentials": { "secretName": "accounts" } });
+    let spec = json!(serde_json::from_value::<MysqlClusterSpec>(manifest).unwrap());
+    for (section, field) in DEFAULTS_IN_CODE {
+        let section_schema = &mut schema["properties"][section];
+        let released = section_schema["properties"][field].as_object_mut().unwrap().remove("default").unwrap();
+        assert_eq!(spec[section][field], released, "{section}.{field}");
+        section_schema["default"].as_object_mut().unwrap().remove(field);
+    }
+}
+
 #[test]
 fn released_definitions_are_only_extended() {
     let released: Vec<Value> = read("crds.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(released.len(), 6);
-    for then in released {
+    for mut then in released {
+        if then["names"]["kind"] == "MysqlCluster" {
+            check_defaults_in_code(&mut then["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]);
+        }
         let name = then["names"]["plural"].as_str().unwrap();
         let now: Value = serde_saphyr::from_str(&current(&format!("crds/{name}.mysql.baton.dev.yaml"))).unwrap();
         for part in ["/group", "/names", "/scope", "/versions/0/name"] {

@@ -86,5 +86,13 @@ async fn defaults_are_filled_in_by_the_api_server() {
     assert_eq!(spec["failover"]["blockPeriod"], "1h");
     assert_eq!(spec["tls"]["mode"], "Preferred");
     let typed: baton::api::MysqlClusterSpec = serde_json::from_value(spec.clone()).unwrap();
-    assert_eq!(&serde_json::to_value(typed).unwrap(), spec, "the types and the schema have the same defaults");
+    let mut effective = spec.clone();
+    // These defaults differ for instances, so the API server leaves them to the operator.
+    let in_code = serde_json::json!({
+        "durability": { "mode": "AsFound" },
+        "detection": { "tier": "Standard", "replicationSettings": "Report" },
+        "failover": { "readOnlyPrimary": "DetectOnly", "rebuild": "Never" },
+    });
+    json_patch::merge(&mut effective, &in_code);
+    assert_eq!(serde_json::to_value(typed).unwrap(), effective, "the types and the schema have the same defaults");
 }

@@ -44,14 +44,63 @@ pub const IMMUTABLE: [&str; 2] = ["innodb_page_size", "lower_case_table_names"];
 /// Other options that a user cannot set, because Baton sets them or they would break fencing, replication or cloning.
 /// An entry that ends with an underscore is a prefix.
 const RESERVED: &[&str] = &[
-    "admin_", "basedir", "bind_address", "binlog_do_db", "binlog_format", "binlog_ignore_db", "bootstrap", "chroot",
-    "console", "daemonize", "datadir", "default_storage_engine", "defaults_", "expire_logs_days", "grant_tables", "help",
-    "init_file", "initialize", "initialize_insecure", "innodb_data_home_dir", "innodb_directories", "innodb_force_recovery",
-    "innodb_log_group_home_dir", "innodb_read_only", "innodb_undo_directory", "log_bin_index", "log_error",
-    "log_slave_updates", "name_resolve", "networking", "offline_mode", "pid_file", "plugin_dir", "plugin_load", "port",
-    "read_only", "relay_log_index", "relay_log_purge", "replica_skip_errors", "replica_start", "replicate_", "report_",
-    "rpl_semi_sync_", "server_id", "slave_preserve_commit_order", "slave_skip_errors", "slave_start", "socket", "ssl",
-    "ssl_ca", "ssl_capath", "ssl_cert", "ssl_key", "upgrade", "user", "validate_config", "version",
+    "admin_",
+    "basedir",
+    "bind_address",
+    "binlog_do_db",
+    "binlog_format",
+    "binlog_ignore_db",
+    "bootstrap",
+    "chroot",
+    "console",
+    "daemonize",
+    "datadir",
+    "default_storage_engine",
+    "defaults_",
+    "expire_logs_days",
+    "grant_tables",
+    "help",
+    "init_file",
+    "initialize",
+    "initialize_insecure",
+    "innodb_data_home_dir",
+    "innodb_directories",
+    "innodb_force_recovery",
+    "innodb_log_group_home_dir",
+    "innodb_read_only",
+    "innodb_undo_directory",
+    "log_bin_index",
+    "log_error",
+    "log_slave_updates",
+    "name_resolve",
+    "networking",
+    "offline_mode",
+    "pid_file",
+    "plugin_dir",
+    "plugin_load",
+    "port",
+    "read_only",
+    "relay_log_index",
+    "relay_log_purge",
+    "replica_skip_errors",
+    "replica_start",
+    "replicate_",
+    "report_",
+    "rpl_semi_sync_",
+    "server_id",
+    "slave_preserve_commit_order",
+    "slave_skip_errors",
+    "slave_start",
+    "socket",
+    "ssl",
+    "ssl_ca",
+    "ssl_capath",
+    "ssl_cert",
+    "ssl_key",
+    "upgrade",
+    "user",
+    "validate_config",
+    "version",
 ];
 
 /// Prefixes with which MySQL accepts another spelling of an option.
@@ -122,12 +171,22 @@ mod tests {
     #[test]
     fn no_spelling_overrides_a_reserved_option() {
         for name in [
-            "super_read_only", "Super-Read-Only", "loose-super-read-only", "skip_log_bin", "loose_disable_log_bin",
-            "skip_grant_tables", "skip_networking", "skip_slave_start", "rpl_semi_sync_source_timeout", "replicate-do-db",
+            "super_read_only",
+            "Super-Read-Only",
+            "loose-super-read-only",
+            "skip_log_bin",
+            "loose_disable_log_bin",
+            "skip_grant_tables",
+            "skip_networking",
+            "skip_slave_start",
+            "rpl_semi_sync_source_timeout",
+            "replicate-do-db",
         ] {
             assert!(validated(&[(name, "0")], None).unwrap_err().message.contains("cannot be set"), "{name}");
         }
-        assert!(validated(&[("ssl_cipher", "x"), ("plugin_load_add", "x.so"), ("log_error_verbosity", "3")], None).is_ok());
+        assert!(
+            validated(&[("ssl_cipher", "x"), ("plugin_load_add", "x.so"), ("log_error_verbosity", "3")], None).is_ok()
+        );
     }
 
     #[test]
@@ -139,7 +198,8 @@ mod tests {
 
     #[test]
     fn buffer_pool_follows_the_memory_unless_set() {
-        let size = |given: &[(&str, &str)], memory: u64| validated(given, Some(memory)).unwrap().get(BUFFER_POOL).cloned();
+        let size =
+            |given: &[(&str, &str)], memory: u64| validated(given, Some(memory)).unwrap().get(BUFFER_POOL).cloned();
         assert_eq!(size(&[], 512 << 20), None);
         assert_eq!(size(&[], 1 << 30), Some((256_u64 << 20).to_string()));
         assert_eq!(size(&[], 8 << 30), Some((5_u64 << 30).to_string()));

@@ -61,7 +61,7 @@ pub struct Policy {
 /// Settings for the servers that Baton runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct InstancePolicy {
-    /// Whether semi-sync must be off, because the cluster has too few servers for it.
+    /// Whether semi-sync must be off, because the spec does not ask for it.
     pub asynchronous: bool,
     /// User name of the generated replication account, which changes when passwords are rotated.
     pub replication_user: Option<String>,

@@ -144,6 +144,10 @@ pub struct RevisionStatus {
     /// Resources of the MySQL container.
     pub resources: Resources,
 
+    /// Content of the PodTemplate, as JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_template: Option<String>,
+
     /// Value of the annotation mysql.baton.dev/restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<String>,

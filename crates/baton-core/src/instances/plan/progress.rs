@@ -4,7 +4,7 @@ use super::{Plan, Step, rollout, scale};
 use crate::instances::{
     cause::Cause,
     protocol::Phase,
-    state::{Errant, Instance, Membership, State, Switchover},
+    state::{Errant, Instance, Membership, Pod, State, Switchover},
 };
 
 /// Time after which a fault that usually passes is reported as a problem, in milliseconds.
@@ -59,6 +59,8 @@ fn progress(state: &State, plan: &Plan) -> Option<String> {
         None if plan.target.is_none() && plan.problem.is_none() => "checking the image and options".to_owned(),
         None if state.spec.paused => "paused".to_owned(),
         None if !durable && !state.instances.is_empty() => "waiting for a writable primary".to_owned(),
+        None if plan.records.len() != state.spec.count => format!("scaling to {}", state.spec.count),
+        None if state.instances.is_empty() => "creating the instances".to_owned(),
         None => format!("{} of {} updated", plan.updated, state.spec.count),
     })
 }
@@ -69,7 +71,9 @@ fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, Stri
     let percent = instance.report.as_ref().and_then(|report| report.clone.as_ref()).map_or(0, |clone| clone.percent);
     let rebuilding = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuilding));
     let updating = |name: &String| instance.record.revision.as_ref() == Some(name) && plan.updated < state.spec.count;
-    let rolling = state.active().any(|other| other.record.revision != instance.record.revision);
+    let deleted = |pod: &Pod| pod.deleting && state.revision_of(instance).is_some_and(|it| it.pod_hash != pod.hash);
+    let rolling = instance.pod.as_ref().is_some_and(deleted)
+        || state.active().any(|other| other.record.revision != instance.record.revision);
     Some(match instance.record.membership {
         _ if instance.is(Phase::Cloning) => (0, format!("cloning {name}: {}%", percent / 5 * 5)),
         _ if rebuilding => (0, format!("rebuilding {name}")),
@@ -81,6 +85,7 @@ fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, Stri
         Membership::Member if rolling && plan.target.as_ref().is_some_and(|target| updating(&target.name)) => {
             (1, format!("updating {name} ({} of {} done)", plan.updated, state.spec.count))
         }
+        Membership::Member if instance.is(Phase::Starting) => (3, format!("starting {name}")),
         Membership::Member => (5, format!("waiting for {name}")),
     })
 }

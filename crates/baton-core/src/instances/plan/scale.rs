@@ -57,7 +57,11 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
     let leaving = state.active().count() < state.instances.len();
     // While a revision is being checked, it is not known whether its rollout needs the additional instance.
     let checking = plan.target.is_none() && plan.problem.is_none();
-    if leaving || checking || state.active().count() <= state.spec.count + usize::from(surges(state, plan)) {
+    // A new leader learns only from a refused expansion that a claim must be replaced.
+    let expanding = plan.steps.iter().any(|step| matches!(step, Step::Expand(..)))
+        && state.instances.iter().any(|it| !it.had_data());
+    if leaving || checking || expanding || state.active().count() <= state.spec.count + usize::from(surges(state, plan))
+    {
         return false;
     }
     let Some(instance) = least_useful(state, plan) else { return false };

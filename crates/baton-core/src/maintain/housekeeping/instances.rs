@@ -123,8 +123,8 @@ fn change_account(
     Some(PlannedAction { server: server.clone(), action, reason: "the replication account has changed" })
 }
 
-/// Disables semi-sync on the primary of a cluster that has become too small for it. Commits would otherwise wait for a
-/// replica that is about to be removed. This confirms the commits that are waiting (M2), as the spec now allows.
+/// Disables semi-sync on the primary once the spec no longer asks for it. Commits would otherwise wait for replicas
+/// that are removed or that restart without it. This confirms the commits that are waiting (M2), as the spec now allows.
 fn end_semi_sync(policy: &Policy, (addr, primary): Primary<'_>) -> Option<PlannedAction> {
     (policy.instances.asynchronous && source_side_on(primary)).then(|| PlannedAction {
         server: addr.clone(),

@@ -2,12 +2,12 @@
 # Rebuilds a quarantined server of servers.yaml for tests/e2e: puts it under maintenance, clones the primary, and ends the
 # maintenance. This discards its errant transactions, which were never confirmed to a client.
 #
-# usage: dev/demo/rebuild.sh POD
+# usage: dev/test/e2e/rebuild.sh POD
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../demo/lib.sh"
 
-pod="${1:?usage: dev/demo/rebuild.sh POD}"
+pod="${1:?usage: dev/test/e2e/rebuild.sh POD}"
 primary="$(shop | jq -r .status.primary)"
 hint="dev/kubectl -n $demo logs $pod"
 
