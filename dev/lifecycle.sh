@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The chart's life with real Helm on a real API server: installed, upgraded with other values, rolled back, uninstalled and
 # installed again. Definitions go with the chart, and what people made stays. Needs no node, as nothing has to run: what the
-# pods make of it is for tests/node.
+# pods make of it is for tests/e2e.
 #
 # usage: dev/kubernetes/enter.sh dev/lifecycle.sh     after dev/kubernetes/up.sh --control-plane
 set -euo pipefail
@@ -53,21 +53,21 @@ release install "$work/earlier" --create-namespace
 kubectl wait --for condition=Established "crd/$definition" --timeout 30s >/dev/null
 kubectl apply --server-side --namespace "$namespace" --filename manifests/examples/existing-servers.yaml >/dev/null
 cluster="$(field mysqlcluster/shop '{.metadata.uid}')"
-state installed oldmyc Fast 4
+state installed oldmyc Fast 5
 
 release upgrade charts/baton --set "namespaces={$namespace}" --set lease.tier=Standard
-state upgraded myc Standard 3
+state upgraded myc Standard 4
 is "upgraded: Roles instead" 2 count roles --namespace "$namespace"
 
 release rollback 1
-state "rolled back" oldmyc Fast 4
+state "rolled back" oldmyc Fast 5
 
 release uninstall
 is "uninstalled: the operator" 0 count deployments --namespace "$namespace"
 is "uninstalled: the cluster" "$cluster" field mysqlcluster/shop '{.metadata.uid}'
 
 release install charts/baton
-state "installed again" myc Fast 4
+state "installed again" myc Fast 5
 
 release uninstall
 # Each kind is asked for once before it goes: the API server begins to serve one when it is first asked, and a deletion that

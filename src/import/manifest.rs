@@ -141,7 +141,24 @@ fn schemas() -> Result<BTreeMap<String, Value>, RenderError> {
         let versions = serde_json::to_value(crd.spec.versions)?;
         Ok((crd.spec.names.kind, versions.pointer("/0/schema/openAPIV3Schema").cloned().unwrap_or_default()))
     };
-    crds::definitions()?.into_iter().map(of).collect()
+    let mut schemas: BTreeMap<_, _> = crds::definitions()?.into_iter().map(of).collect::<Result<_, RenderError>>()?;
+    if let Some(spec) = schemas.get_mut("MysqlCluster").and_then(|schema| schema.pointer_mut("/properties/spec")) {
+        add_defaults(spec, &json!(serde_json::from_value::<MysqlClusterSpec>(json!({}))?));
+    }
+    Ok(schemas)
+}
+
+/// Adds the values in `defaults` to the enums of `schema` that have no default, because the operator applies theirs.
+fn add_defaults(schema: &mut Value, defaults: &Value) {
+    for (name, default) in defaults.as_object().into_iter().flatten() {
+        match schema.pointer_mut(&format!("/properties/{name}")) {
+            Some(Value::Object(field)) if field.contains_key("enum") => {
+                field.entry("default").or_insert_with(|| default.clone());
+            }
+            Some(section) => add_defaults(section, default),
+            None => {}
+        }
+    }
 }
 
 /// Removes the fields of `value` that equal their default in `schema`. Failover modes are always kept, so that the

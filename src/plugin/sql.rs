@@ -127,7 +127,11 @@ mod tests {
             (changed("/status/primary", json!("db-1:3306")), Server::Primary, "db-1:3306, is not an instance"),
             (changed("/status/primary", Value::Null), Server::Primary, "shop has no primary"),
             (changed("/status/instances", json!([])), Server::Replica, "no instance of shop is a working replica"),
-            (changed("/spec/instances/stopped", json!(true)), Server::Primary, "shop is stopped"),
+            (
+                changed("/spec/instances", json!({ "image": "a", "storage": { "size": "1Gi" }, "stopped": true })),
+                Server::Primary,
+                "shop is stopped",
+            ),
             (healthy(), Server::Primary, "shop has no spec.instances"),
         ] {
             let line = line(&cluster, &Target::default(), server, false).await;

@@ -26,3 +26,10 @@ rules:
   - patch
   - delete
   - deletecollection
+- apiGroups:
+  - mysql.baton.dev
+  resources:
+  - mysqlclusters/scale
+  verbs:
+  - update
+  - patch

@@ -25,3 +25,18 @@ rules:
   - get
   - list
   - watch
+- apiGroups:
+  - mysql.baton.dev
+  resources:
+  - mysqldatabases
+  - mysqlusers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - mysql.baton.dev
+  resources:
+  - mysqlclusters/scale
+  verbs:
+  - get

@@ -2219,6 +2219,9 @@ spec:
                         podHash:
                           description: "Hash of the settings that require a new pod: image, resources, PodTemplate and restart request."
                           type: string
+                        podTemplate:
+                          description: Content of the PodTemplate, as JSON.
+                          type: string
                         resources:
                           description: Resources of the MySQL container.
                           properties:

@@ -147,12 +147,15 @@ impl Machine {
         let start = acks || self.record.cause.reason.is_empty();
         let applier = (start && probe.channels.iter().any(idle)).then_some(Action::StartApplier);
         let receiver = probe.channels.iter().find_map(|channel| self.reconnect_action(addr, channel)).filter(|_| start);
-        // `Acknowledge` starts the receiver. After a restart of all pods, its address may belong to another instance.
-        let repoints = matches!(receiver, Some(Action::Repoint { .. }));
-        let repoint_first = repoints && listed == Some(true) && self.policy.is_instance(addr);
-        let due = if repoint_first { [applier, receiver, acknowledge] } else { [applier, acknowledge, receiver] };
-        let due = due.into_iter().flatten();
-        due.into_iter().find(|action| !was(action)).map(|action| (action, ACTION_MS.saturating_mul(2)))
+        let due = match receiver {
+            // `Acknowledge` would start the receiver, whose source address may belong to another instance by now. A
+            // repoint is the last action on a replica, so it must also enable the ACKs.
+            Some(Action::Repoint { source, .. }) if listed == Some(true) && self.policy.is_instance(addr) => {
+                [applier, Some(Action::Repoint { source, semi_sync: listed }), None]
+            }
+            receiver => [applier, acknowledge, receiver],
+        };
+        due.into_iter().flatten().find(|action| !was(action)).map(|action| (action, ACTION_MS.saturating_mul(2)))
     }
 
     /// Checks whether a channel's source is the primary: by UUID, or else by address, as the snapshot resolves sources.
@@ -337,9 +340,29 @@ mod tests {
     use crate::{
         diagnose::analysis::Code,
         failover::recovery::Cause,
-        model::id::Epoch,
+        model::{
+            id::Epoch,
+            policy::{InstanceRole, ServerFacts},
+        },
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
+
+    #[test]
+    fn restarted_instance_is_repointed_with_its_acks_enabled() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let channel = &mut cluster.server("r1").observation.channels[0];
+        (channel.source, channel.receiver) = (Some(addr("10.0.0.9")), Receiver::Stopped);
+        let facts = ServerFacts { pod: true, instance: Some(InstanceRole::Member), ..ServerFacts::default() };
+        let mut policy = policy();
+        policy.servers = ["p", "r1"].map(|name| (addr(name), facts.clone())).into();
+        let cause =
+            Cause { analysis: Code::NoWritablePrimary.name().to_owned(), server: addr("p"), reason: String::new() };
+        let mut machine = Machine::new(&cluster.look(), &policy, cause, Epoch(7), "a", Mono(0));
+        let membership = Membership { source: addr("p"), acks: 1, ackers: [addr("r1")].into(), uuids: [].into() };
+        machine.reopen.membership = Some(membership);
+        let action = machine.next_restart_action(&addr("r1")).map(|(action, _)| action);
+        assert_eq!(action, Some(Action::Repoint { source: addr("p"), semi_sync: Some(true) }));
+    }
 
     /// A semi-sync replica has the epoch row before the primary shows it as executed. Any other additional transaction
     /// keeps the primary read-only.
