@@ -9,6 +9,8 @@ pure='package(=baton-core) | package(=baton-engine)'
 frozen='binary(=operator) & test(without_the_api_server)'
 # The only test of servers that Baton runs that is part of the gate.
 smoke='binary(=instances) & test(/^smoke::/)'
+# Chart values with which a debug build of the operator keeps up beside many servers on two cores.
+busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
 # fidelity, Argo CD and krew.
 matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures)::/) | binary(=operator) & test(/^krew::|argo_cd/)'
@@ -38,12 +40,12 @@ node_with() {
   BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
 }
 
-# operator_for_instances LEASE_TIER IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
+# operator_for_instances VALUES IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
 operator_for_instances() {
   dev/images/load.sh "${@:2}"
   # The CRDs may remain from the release of tests/e2e.
   dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace --take-ownership \
-    --set image.tag=dev,replicaCount=2,instances.enabled=true,users.enabled=true --set "lease.tier=$1" --wait --timeout 300s >/dev/null
+    --set image.tag=dev,instances.enabled=true,users.enabled=true --set "$1" --wait --timeout 300s >/dev/null
 }
 
 # Builds the tests once per run and lists them. With that list nextest does not call Cargo, which the linters keep locked.
@@ -121,21 +123,21 @@ stage_e2e() {
   nextest 'binary(=e2e)' --no-tests "${empty:-fail}" || status=1
   dev/helm uninstall baton --namespace baton-demo --ignore-not-found --wait
   dev/kubectl delete namespace baton-demo --ignore-not-found --wait=false
-  operator_for_instances Relaxed mysql-8.4
+  operator_for_instances "$busy_node,replicaCount=1" mysql-8.4
   nextest "$smoke" --no-tests "${empty:-fail}" || status=1
   return "$status"
 }
 
 stage_instances() {
   node_with instances 1.34
-  operator_for_instances Relaxed mysql-8.0 mysql-8.4
+  operator_for_instances "$busy_node,replicaCount=2" mysql-8.0 mysql-8.4
   nextest "binary(=instances) & not ($smoke)" --success-output final
 }
 
 stage_benchmark() {
   [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
   node_with benchmark 1.34 "${BATON_BINARY:-$PWD/target/release/baton}"
-  operator_for_instances Fast mysql-8.4
+  operator_for_instances replicaCount=2 mysql-8.4
   nextest 'binary(=instances) & test(/^benchmark::/)' --run-ignored all --no-capture
 }
 

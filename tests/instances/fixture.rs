@@ -130,7 +130,8 @@ impl Cluster {
     /// Creates a `MysqlSwitchover` to the server at `address`, and waits until it has succeeded.
     pub fn switch_over(&self, name: &str, address: &str) {
         let deadline = jiff::Timestamp::from_second(jiff::Timestamp::now().as_second() + 120).unwrap();
-        let spec = json!({ "clusterName": "shop", "to": address, "deadline": deadline.to_string() });
+        let spec =
+            json!({ "clusterName": "shop", "to": address, "deadline": deadline.to_string(), "maxWriteBlock": "10s" });
         self.apply_resource("MysqlSwitchover", name, &spec);
         let status = until("the end of the switchover", || {
             let status = self.get("mysqlswitchovers", name)?["status"].take();

@@ -4,8 +4,9 @@
 //! replace it: the account may not admit the operator's address, and a login also succeeds with the old password.
 
 use data_encoding::{BASE64URL_NOPAD, HEXUPPER};
-use hickory_net::proto::dnssec::{DigestType, crypto};
+
 use secrecy::SecretString;
+use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
 use super::problem::Problem;
@@ -29,9 +30,8 @@ pub(super) fn matches(plugin: &str, hash: &[u8], password: &[u8]) -> Option<bool
     match plugin {
         "mysql_native_password" | "caching_sha2_password" if hash.is_empty() => Some(password.is_empty()),
         "mysql_native_password" => {
-            let sha1 = |bytes: &[u8]| crypto::Digest::new(bytes, DigestType::SHA1).ok();
-            let digest = sha1(sha1(password)?.as_ref())?;
-            Some(hash.strip_prefix(b"*")? == HEXUPPER.encode(digest.as_ref()).as_bytes())
+            let digest = Sha1::digest(Sha1::digest(password));
+            Some(hash.strip_prefix(b"*")? == HEXUPPER.encode(&digest).as_bytes())
         }
         "caching_sha2_password" => {
             // The format is `$A$`, the rounds in thousands as three hexadecimal digits, `$`, the salt and the digest.

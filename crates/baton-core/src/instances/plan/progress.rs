@@ -59,7 +59,9 @@ fn progress(state: &State, plan: &Plan) -> Option<String> {
         None if plan.target.is_none() && plan.problem.is_none() => "checking the image and options".to_owned(),
         None if state.spec.paused => "paused".to_owned(),
         None if !durable && !state.instances.is_empty() => "waiting for a writable primary".to_owned(),
-        None if plan.records.len() != state.spec.count => format!("scaling to {}", state.spec.count),
+        None if state.instances.len() != state.spec.count && !state.instances.is_empty() => {
+            format!("scaling to {}", state.spec.count)
+        }
         None if state.instances.is_empty() => "creating the instances".to_owned(),
         None => format!("{} of {} updated", plan.updated, state.spec.count),
     })
@@ -80,7 +82,7 @@ fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, Stri
         _ if instance.works() => return None,
         Membership::Leaving => (1, format!("removing {name}")),
         Membership::Joining => (2, format!("{name} is catching up")),
-        Membership::Pending if instance.had_data() => (3, format!("starting {name}")),
+        Membership::Pending if instance.had_data() || instance.is(Phase::Starting) => (3, format!("starting {name}")),
         Membership::Pending => (4, format!("creating {name}")),
         Membership::Member if rolling && plan.target.as_ref().is_some_and(|target| updating(&target.name)) => {
             (1, format!("updating {name} ({} of {} done)", plan.updated, state.spec.count))
