@@ -85,6 +85,7 @@ async fn instances_go_from_empty_volumes_to_a_safe_shutdown(series: Series) {
     configures(&first).await;
     reloads_the_certificate(&first, &authority).await;
     exports(&first).await;
+    reconnects(&second, &first).await;
     purges(&first).await;
     restarts_fenced(&first).await;
     waits_for_a_switchover(&mut first, &mut second).await;
@@ -272,6 +273,13 @@ async fn exports(pod: &Pod) {
     pod.sql("SET GLOBAL offline_mode = OFF").await;
 }
 
+/// Reconnects a replica that `offline_mode` has disconnected, and waits until it has caught up.
+async fn reconnects(replica: &Pod, primary: &Pod) {
+    replica.sql("STOP REPLICA; START REPLICA").await;
+    let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{}', 1)", primary.sql("SELECT @@gtid_executed").await);
+    until("the replica to catch up", async || (replica.sql(&wait).await == "0").then_some(())).await;
+}
+
 async fn purges(pod: &Pod) {
     let older =
         pod.sql("SELECT @@gtid_executed; FLUSH BINARY LOGS; INSERT INTO app.t VALUES (3); FLUSH BINARY LOGS").await;
@@ -302,7 +310,7 @@ async fn restarts_fenced(pod: &Pod) {
 
 async fn waits_for_a_switchover(primary: &mut Pod, replica: &mut Pod) {
     primary.sql("SET GLOBAL read_only = OFF").await;
-    replica.sql("STOP REPLICA; START REPLICA").await;
+    reconnects(replica, primary).await;
     until("a connected replica", async || primary.sql("SHOW PROCESSLIST").await.find("Binlog Dump")).await;
     primary.process.signal(Signal::Terminate).unwrap();
     assert!(primary.reaches(Phase::Stopping).await.writable);

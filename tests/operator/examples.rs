@@ -21,9 +21,10 @@ const POD: &str =
 const STATEFUL_SET: &str = "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: mysql}\nspec:\n  serviceName: mysql\n  \
                             selector: {matchExpressions: [{key: none, operator: DoesNotExist}]}\n";
 /// Kinds of Argo CD, Flux and OLM. The API server of the tests does not have their schemas.
-const FOREIGN_KINDS: [&str; 5] =
-    ["Application", "ClusterServiceVersion", "GitRepository", "HelmRelease", "Kustomization"];
-const FOREIGN_GROUPS: &str = r"(?m)^apiVersion: (argoproj\.io|\w+\.toolkit\.fluxcd\.io|operators\.coreos\.com)/\w+$";
+const FOREIGN_KINDS: [&str; 6] =
+    ["Application", "ClusterServiceVersion", "GitRepository", "HelmRelease", "Kustomization", "PodMonitor"];
+const FOREIGN_GROUPS: &str =
+    r"(?m)^apiVersion: (argoproj\.io|\w+\.toolkit\.fluxcd\.io|(?:operators|monitoring)\.coreos\.com)/\w+$";
 
 /// Runs kubectl in a separate namespace.
 struct Kubectl {

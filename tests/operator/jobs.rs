@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use baton::testing::{
     job_runner::JobRunner,
-    process::Signal,
+    process::{Signal, run},
     topology::Topology,
     writers::{Config, Writers, check},
 };
@@ -16,8 +16,6 @@ use super::fixture::{API_SERVER, Fixture, TIMEOUT, servers};
 
 /// Operator arguments that enable Jobs. The image is never pulled, because there is no node.
 const WITH_JOBS: &[&str] = &["--job-image", "localhost/baton:test"];
-/// The same with an executor lease of 6 s, for tests that wait for it to expire several times.
-const WITH_SHORT_LEASE: &[&str] = &["--job-image", "localhost/baton:test", "--lease-tier", "Standard"];
 
 /// A cluster under load whose primary has been killed.
 struct Lost {
@@ -30,6 +28,11 @@ struct Lost {
 impl Lost {
     /// Starts a cluster with `executor` as its `failover.executor`, puts it under load and kills its primary.
     async fn primary_of(fixture: &Fixture, name: &str, executor: &str) -> Self {
+        Self::primary_after(fixture, name, executor, || {}).await
+    }
+
+    /// The same, but calls `prepare` just before the primary is killed.
+    async fn primary_after(fixture: &Fixture, name: &str, executor: &str, prepare: impl FnOnce()) -> Self {
         let mut topology = servers(2, &[]).await;
         let spec = json!({
             "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 },
@@ -41,6 +44,7 @@ impl Lost {
             Config { writers: 4, rate: 25, read_timeout: Duration::from_secs(3), ..Config::new(topology.addresses()) };
         let writers = Writers::start(config.clone()).await.unwrap();
         assert!(writers.acknowledged(100, TIMEOUT).await);
+        prepare();
         writers.mark("kill");
         topology.servers[0].crash().unwrap();
         Self { name: name.to_owned(), topology, writers, config }
@@ -124,9 +128,25 @@ async fn job_executes_a_failover_under_load() {
 }
 
 #[tokio::test]
+async fn job_executes_a_failover_for_a_leader_that_never_saw_the_primary() {
+    let _shared = API_SERVER.read().await;
+    let mut fixture = Fixture::with("job-new-leader", WITH_JOBS).await;
+    let (mut jobs, pid) = (fixture.jobs(), fixture.operator.pid().to_string());
+    let lost = Lost::primary_after(&fixture, "shop", "Job", || drop(run("kill", &["-KILL", &pid]).unwrap())).await;
+    fixture.restart();
+    let job = next(&mut jobs, &fixture).await;
+    let record = lost.succeeds(&fixture).await;
+    assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
+    let history = lost.writers.stop().await;
+    let new = text(&record, "/newPrimary").parse().unwrap();
+    let verdict = check(&lost.config, &new, &history).await.unwrap();
+    assert!(verdict.lost.is_empty(), "{verdict:?}");
+}
+
+#[tokio::test]
 async fn operator_resumes_failover_of_a_crashed_job() {
     let _shared = API_SERVER.read().await;
-    let fixture = Fixture::with("job-dies", WITH_SHORT_LEASE).await;
+    let fixture = Fixture::with("job-dies", WITH_JOBS).await;
     for (name, point) in
         [("early", "KILL before:StopReceiver"), ("claim", "KILL after:Claim"), ("open", "KILL after:Unfence")]
     {
@@ -143,7 +163,7 @@ async fn operator_resumes_failover_of_a_crashed_job() {
         let (record, _servers) = lost.ended_well(&fixture).await;
         assert_eq!(exit_code(&mut jobs, &job).await, None, "{point}: {}", jobs.log(&job));
         assert!(text(&record, "/executor").starts_with("operator-0"), "{point}: {record:#}");
-        let message = format!("Job {job} did not renew its executor lease within 6000 ms");
+        let message = format!("Job {job} did not renew its executor lease within 15000 ms");
         assert_eq!(text(&record, "/job/message"), message, "{point}");
         assert_eq!(record["claim"], Value::Null);
     }
@@ -152,7 +172,7 @@ async fn operator_resumes_failover_of_a_crashed_job() {
 #[tokio::test]
 async fn frozen_job_changes_nothing_when_it_resumes() {
     let _shared = API_SERVER.read().await;
-    let fixture = Fixture::with("job-freezes", WITH_SHORT_LEASE).await;
+    let fixture = Fixture::with("job-freezes", WITH_JOBS).await;
     for (name, point) in [("fenced", "STOP after:StopReceiver"), ("opens", "STOP before:Unfence")] {
         let failpoint = fixture.failpoint(point);
         let mut jobs = fixture.jobs().with(&[&failpoint]);

@@ -74,7 +74,7 @@ async fn account_and_database_follow_their_objects_from_creation_to_deletion() {
     let _shared = API_SERVER.read().await;
     let topology = servers_of(Series::Mysql97, 1, &[]).await;
     let (primary, replica) = (&topology.servers[0], &topology.servers[1]);
-    let fixture = Fixture::with("users", &["--users"]).await;
+    let fixture = Fixture::with("users", &["--users=true"]).await;
     let database = json!({ "name": "my_shop", "collation": "utf8mb4_bin", "whenDeleted": "Delete" });
     apply(&fixture, DATABASE, "orders", database.clone(), "ClusterNotFound").await;
     fixture.healthy("shop", &topology, &json!({ "domain": "shop.example" })).await;
@@ -136,7 +136,7 @@ async fn account_and_database_follow_their_objects_from_creation_to_deletion() {
 async fn refusals_name_their_cause_and_a_deletion_never_hangs_without_one() {
     let _shared = API_SERVER.read().await;
     let mut topology = servers_of(Series::Mysql57, 1, &[]).await;
-    let fixture = Fixture::with("users-refused", &["--users"]).await;
+    let fixture = Fixture::with("users-refused", &["--users=true"]).await;
     fixture.healthy("shop", &topology, &json!({})).await;
     let primary = &topology.servers[0];
     let global = |privilege: &str| json!({ "grants": [{ "database": "*", "privileges": [privilege] }] });
