@@ -112,7 +112,7 @@ pub struct Grant {
     #[schemars(length(min = 1, max = 64))]
     pub table: Option<String>,
 
-    /// Privileges as in GRANT, in upper or lower case, for example [SELECT, INSERT] or [ALL].
+    /// Privileges as in GRANT, in upper or lower case, for example `[SELECT, INSERT]` or `[ALL]`.
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 256)))]
     pub privileges: Vec<String>,
 }

@@ -1,6 +1,6 @@
 //! The defaults of a cluster that has only `spec.instances`, and no existing servers.
 //!
-//! The API server fills in schema defaults whatever else the spec says. The fields in [`DEPENDENT`] therefore have no
+//! The API server fills in schema defaults whatever else the spec says. The fields in `DEPENDENT` therefore have no
 //! default in the schema, and get theirs when the spec is parsed.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};

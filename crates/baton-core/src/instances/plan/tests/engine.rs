@@ -123,7 +123,8 @@ impl World {
         match self.engine.switchover.take() {
             Some((new, false)) => self.engine.switchover = Some((new, true)),
             Some((new, true)) if self.eligible(old).contains(&new) => {
-                if self.eligible(new).iter().filter(|number| **number != old).count() >= self.spec.acks {
+                let remaining = self.eligible(new).iter().filter(|number| **number != old).count();
+                if remaining >= self.spec.acks {
                     self.counts.switchovers += 1;
                     self.promote(old, new);
                 }

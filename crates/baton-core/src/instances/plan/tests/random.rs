@@ -93,7 +93,7 @@ fn run(seed: u64) {
     let mut world = World::new(3, IMAGES[0], seed);
     world.note(&format!("seed {seed}"));
     world.failure_percent = world.pick(&[0, 10, 30]);
-    if seed % 4 > 0 {
+    if !seed.is_multiple_of(4) {
         world.run(40);
     }
     for _ in 0..8 {
