@@ -73,8 +73,8 @@ spec:
                       type: string
                     privileges:
                       description: >-
-                        Privileges as in GRANT, in upper or lower case, for example [SELECT, INSERT] or
-                        [ALL].
+                        Privileges as in GRANT, in upper or lower case, for example `[SELECT, INSERT]`
+                        or `[ALL]`.
                       items:
                         maxLength: 256
                         minLength: 1
