@@ -181,7 +181,7 @@ impl Series {
                 "--performance-schema-events-waits-history-long-size=0",
                 // Same size as in the template data directory, so that the redo log is not resized at each start.
                 "--innodb-redo-log-capacity=16M",
-                "--innodb-doublewrite=OFF",
+                "--innodb-doublewrite=ON",
                 "--innodb-read-io-threads=1",
                 "--innodb-write-io-threads=1",
                 "--innodb-purge-threads=1",
