@@ -9,8 +9,9 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover,
-    MysqlUser, mysql_cluster::instances::defaults::DEPENDENT, unsupported::UNSUPPORTED,
+    MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation,
+    MysqlRegistration, MysqlSwitchover, MysqlUser, mysql_cluster::instances::defaults::DEPENDENT,
+    unsupported::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.
@@ -45,6 +46,8 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
         MysqlRegistration::crd(),
         MysqlUser::crd(),
         MysqlDatabase::crd(),
+        MysqlBackup::crd(),
+        MysqlBackupSchedule::crd(),
     ];
     let others = others.map(serde_json::to_value);
     let all = [cluster].into_iter().chain(others.into_iter().collect::<Result<Vec<_>, _>>()?);

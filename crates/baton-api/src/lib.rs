@@ -11,6 +11,8 @@
 
 pub mod common;
 pub mod crds;
+pub mod mysql_backup;
+pub mod mysql_backup_schedule;
 pub mod mysql_cluster;
 pub mod mysql_database;
 pub mod mysql_failover;
@@ -26,6 +28,8 @@ pub mod unsupported;
 #[doc(hidden)]
 pub use self::unsupported as unserved;
 
+pub use mysql_backup::{MysqlBackup, MysqlBackupSpec, MysqlBackupStatus};
+pub use mysql_backup_schedule::{MysqlBackupSchedule, MysqlBackupScheduleSpec, MysqlBackupScheduleStatus};
 pub use mysql_cluster::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};
 pub use mysql_database::{MysqlDatabase, MysqlDatabaseSpec, MysqlDatabaseStatus};
 pub use mysql_failover::{MysqlFailover, MysqlFailoverSpec, MysqlFailoverStatus};

@@ -5,6 +5,7 @@
 // The schema derive redeclares the spec inside a function. With `#[serde(remote)]`, nothing reads the fields of that copy.
 #![allow(dead_code)]
 
+pub mod backup;
 pub mod export;
 pub mod failover;
 pub mod hooks;
@@ -19,6 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
+pub use backup::{Backup, Restore};
 pub use export::{Export, S3Export};
 pub use failover::{
     DataLoss, Detection, Durability, DurabilityMode, Executor, Failover, Mode, OldPrimary, Rebuild,
@@ -82,6 +84,9 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')", "at least one server must have a promotion rule other than MustNot"))]
 #[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag requires promotion.lagQuery"))]
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)", "routing.dns requires routing.dns.name or spec.domain"))]
+#[x_kube(validation = ("!has(self.backup) || has(self.backup.image) || has(self.instances)", "backup.image is required without instances; set it to a MySQL image with the version of the servers"))]
+#[x_kube(validation = ("!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "restore requires instances, without servers or podSelector"))]
+#[x_kube(validation = ("!has(self.restore) || has(oldSelf.restore)", "restore cannot be added to an existing cluster; create a new MysqlCluster with another name"))]
 pub struct MysqlClusterSpec {
     /// Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
     /// second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of
@@ -103,6 +108,16 @@ pub struct MysqlClusterSpec {
     /// chart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instances: Option<Instances>,
+
+    /// Repository for backups and the continuous binary log archive. Baton takes the first backup at once; a
+    /// MysqlBackupSchedule adds more. Requires backups.enabled in the Helm chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
+
+    /// Repository from which a new cluster gets its data. It can be corrected until the restore has succeeded, and has
+    /// no effect afterwards. status.restore shows the outcome.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
 
     /// Addresses of existing MySQL servers. One is enough if discovery can find the rest. Set either servers or
     /// podSelector.

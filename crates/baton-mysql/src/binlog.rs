@@ -7,6 +7,8 @@
 
 #[cfg(any(test, feature = "testing"))]
 pub mod file;
+pub mod follow;
+pub mod transactions;
 
 use std::{collections::BTreeMap, fmt::Write as _, io, panic::AssertUnwindSafe, time::Duration};
 
@@ -36,6 +38,7 @@ const STEP_MS: u64 = 30_000;
 
 /// Event type codes, as they appear in the event header.
 mod kind {
+    pub(super) const QUERY: u8 = 2;
     pub(super) const STOP: u8 = 3;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const FORMAT: u8 = 15;

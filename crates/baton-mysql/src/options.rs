@@ -138,6 +138,25 @@ pub struct Options {
     pub connect_ms: u64,
 }
 
+impl Options {
+    /// Returns the options for a session that only needs to log in, as those of Jobs do.
+    #[must_use]
+    pub fn for_account(account: Account, tls: Tls) -> Self {
+        Self {
+            operator: account,
+            operator_before: None,
+            replication: None,
+            tls,
+            networks: Networks::default(),
+            queries: Queries::default(),
+            read_replica_hosts: false,
+            keeps_semi_sync: false,
+            heartbeat_ms: 1000,
+            connect_ms: 10_000,
+        }
+    }
+}
+
 /// `discovery.networks` as it applies to host names. Discovery itself checks IP addresses. The default allows every address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Networks {

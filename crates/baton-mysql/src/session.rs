@@ -31,6 +31,8 @@ use baton_core::{
 
 /// Maximum packet size, in bytes.
 const PACKET_MAX: usize = 16 * 1024 * 1024;
+/// Largest packet that MySQL sends to a reader of its binary log, in bytes.
+const EVENT_MAX: usize = 1 << 30;
 /// Longest row in the result of a user-defined query, in bytes. The driver refuses a longer one when it reads the
 /// packet header.
 const USER_ROW_MAX: usize = 64 * 1024;
@@ -123,6 +125,11 @@ impl Session {
         budget_ms: u64,
     ) -> Result<Self, SessionError> {
         Self::open(addr, options, known, program, PACKET_MAX, budget_ms).await
+    }
+
+    /// Connects for reading binary log events of any size.
+    pub(super) async fn connect_for_large_events(addr: &ServerAddr, options: &Options) -> Result<Self, SessionError> {
+        Self::open(addr, options, &ConnectionHints::default(), "baton/archive", EVENT_MAX, options.connect_ms).await
     }
 
     /// Connects for [`Session::user_query`], with the row size limit of user-defined queries.
@@ -399,6 +406,15 @@ impl Session {
         // Use a server ID that no replica has, because the source disconnects any other reader with the same ID.
         let reader = READER_ID + std::process::id() % READERS;
         let request = BinlogStreamRequest::new(reader).with_filename(file.as_bytes()).with_non_blocking();
+        self.dump(request, budget_ms).await
+    }
+
+    /// Converts the session into the stream of binary log events that `request` describes.
+    pub(super) async fn dump(
+        self,
+        request: BinlogStreamRequest<'_>,
+        budget_ms: u64,
+    ) -> Result<BinlogStream, SessionError> {
         let stream = timeout(Duration::from_millis(budget_ms), self.conn.get_binlog_stream(request)).await;
         let stream = stream.map_err(|_| SessionError::silent("the binary log dump request", budget_ms))?;
         stream.map_err(SessionError::from)

@@ -8,7 +8,10 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::instances::status::{InstanceStatus, RolloutStatus};
+use super::{
+    backup::status::{BackupStatus, RestoreStatus},
+    instances::status::{InstanceStatus, RolloutStatus},
+};
 
 /// Observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
@@ -53,8 +56,16 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
 
-    /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
-    /// failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
+    /// Backups and the times to which the cluster can be restored (spec.backup).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
+
+    /// Outcome of spec.restore. Until there is one, rollout shows its progress or its problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreStatus>,
+
+    /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal, mysqlbinlog or Baton's
+    /// archiver. They have no effect on a failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub binlog_readers: Vec<String>,
 
@@ -97,7 +108,8 @@ pub struct MysqlClusterStatus {
     /// replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
     /// automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
     /// progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-    /// intended effect. UpToDate: all instances work and match the spec.
+    /// intended effect. UpToDate: all instances work and match the spec. BackedUp: a current backup exists. Archiving:
+    /// new transactions reach the repository.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -41,6 +41,8 @@ pub enum Cause {
     StartFailed,
     /// The last clone failed.
     CloneFailed,
+    /// The restore of `spec.restore` was refused or has failed.
+    RestoreFailed,
     /// The volume is full.
     VolumeFull,
     /// The data does not fit into the requested size.

@@ -25,6 +25,9 @@ pub const READY: &str = "/readyz";
 pub const REPORT: &str = "/report";
 /// `POST` with [`Accounts`]: creates the first server of a cluster. Allowed in [`Phase::Waiting`].
 pub const BOOTSTRAP: &str = "/bootstrap";
+/// `POST` with the `RestoreRequest` of `baton-backup`: creates the first server from a backup. Allowed in
+/// [`Phase::Waiting`].
+pub const RESTORE: &str = "/restore";
 /// `POST` with [`CloneRequest`]: starts to copy a donor. Allowed in [`Phase::Waiting`].
 pub const CLONE: &str = "/clone";
 /// `POST` with a [`Config`]: replaces the options, and applies those that are dynamic. Allowed in [`Phase::Running`].
@@ -44,7 +47,7 @@ pub enum Phase {
     Preparing,
     /// The volume has no data, and the manager waits for [`BOOTSTRAP`] or [`CLONE`].
     Waiting,
-    /// The manager creates the first server of the cluster.
+    /// The manager creates the first server of the cluster, empty or from a backup.
     Bootstrapping,
     /// The manager copies a donor.
     Cloning,
@@ -81,6 +84,10 @@ pub struct Report {
     pub volume: Option<Volume>,
     /// The running clone, or the last one if it failed.
     pub clone: Option<CloneProgress>,
+    /// Current step of the running restore, for example `replaying the archive: 40%`.
+    pub restoring: Option<String>,
+    /// Origin of the data directory, if this instance has restored it.
+    pub restored: Option<Restored>,
     /// Options that were taken over from a server that Baton does not run. `config` overrides those that are mutable.
     pub inherited: Config,
     /// Whether clients can write to the server.
@@ -122,6 +129,22 @@ pub struct CloneProgress {
     pub donor: String,
     /// Copied part of the data, from 0 to 100.
     pub percent: u32,
+}
+
+/// Result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Restored {
+    /// ID of the history in the repository.
+    pub history: String,
+    /// ID of the backup.
+    pub backup: String,
+    /// Number of transactions that were replayed from the archive.
+    pub replayed: u64,
+    /// Commit time of the last replayed transaction, in RFC 3339 format.
+    pub last_commit: Option<String>,
+    /// GTID set of the restored server.
+    pub gtids: String,
 }
 
 /// A password, which `Debug` does not print.

@@ -5,7 +5,7 @@
 //! The decision uses probes made for this purpose, with the primary probed last. The server itself checks the
 //! preconditions again at the moment when the clone starts.
 
-pub(crate) mod donor;
+pub mod donor;
 mod progress;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -122,6 +122,27 @@ impl GtidSet {
         Self::of(sources)
     }
 
+    /// Returns the transactions that both sets have.
+    #[must_use]
+    pub fn intersect(&self, other: &Self) -> Self {
+        self.subtract(&self.subtract(other))
+    }
+
+    /// Adds transaction `number` of `source`, which is a server UUID with an optional tag.
+    pub fn insert(&mut self, source: &str, number: u64) {
+        if number == 0 || self.has(source, number) {
+            return;
+        }
+        let runs = Arc::make_mut(&mut self.sources).entry(source.into()).or_default();
+        match runs.last_mut() {
+            Some((_, last)) if last.checked_add(1) == Some(number) => *last = number,
+            _ => {
+                runs.push((number, number));
+                *runs = normalize(std::mem::take(runs));
+            }
+        }
+    }
+
     /// Returns the transactions that originate on `source`. `source` is a server UUID, which covers all its tags, or a
     /// MariaDB server ID written as `server-id:7`.
     #[must_use]

@@ -20,3 +20,13 @@ pub fn beginning(file: &str) -> String {
 pub fn at(file: &str, position: u64) -> String {
     format!("SHOW BINLOG EVENTS IN {} FROM {position} LIMIT 1", quote(file))
 }
+
+/// Reads the server's clock, then its GTID sets, and then its role. The order matters: a fenced primary releases the
+/// commits that wait for an ACK, so the set holds only confirmed transactions if the server is writable afterwards.
+pub const POSITION: &str = "SET time_zone = '+00:00'; \
+    SELECT CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS UNSIGNED) AS now_us; \
+    SELECT @@global.gtid_executed AS executed, @@global.gtid_purged AS purged, @@global.gtid_mode AS gtid_mode; \
+    SELECT @@global.read_only OR @@global.offline_mode AS fenced";
+
+/// Asks for a heartbeat every 10 s, without which the server would not notice that an idle reader is gone.
+pub const HEARTBEATS: &str = "SET @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000";

@@ -61,6 +61,18 @@ proptest! {
     }
 
     #[test]
+    fn inserting_equals_a_union_and_leaves_clones_alone((text, _) in mysql(), (_, added) in mysql()) {
+        let original: GtidSet = text.parse().unwrap();
+        let (mut inserted, mut united) = (original.clone(), original.clone());
+        for (source, number) in added {
+            inserted.insert(&source, number);
+            united = united.union(&format!("{source}:{number}").parse().unwrap());
+        }
+        prop_assert_eq!(&inserted, &united);
+        prop_assert_eq!(inserted.intersect(&original), text.parse().unwrap());
+    }
+
+    #[test]
     fn mariadb_positions_and_their_differences_round_trip(own in positions(), other in positions()) {
         let (set, state) = (mariadb(&own).parse::<GtidSet>().unwrap(), GtidSet::of_binlog_state(&mariadb(&own)).unwrap());
         for (domain, server, number) in own {

@@ -1,0 +1,65 @@
+//! Collects a segment in a local file, so that a transaction of any size needs no memory.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, Seek, Write},
+    path::Path,
+};
+
+use baton_core::model::gtid::GtidSet;
+use baton_mysql::binlog::transactions::{Format, TransactionEvent};
+use jiff::Timestamp;
+
+use crate::drops;
+
+/// Size from which a segment takes no further transaction, in bytes.
+const SEGMENT_BYTES: usize = 16 << 20;
+
+/// A segment that has not been uploaded yet.
+#[derive(Debug)]
+pub(super) struct Spool {
+    file: BufWriter<File>,
+    bytes: usize,
+    pub(super) gtids: GtidSet,
+    pub(super) first_commit: Timestamp,
+    pub(super) last_commit: Timestamp,
+    pub(super) drops: u64,
+}
+
+impl Spool {
+    /// Starts a segment. The file is unlinked at once, so that its space is freed however the segment ends.
+    pub(super) fn create(path: &Path, format: &Format) -> io::Result<Self> {
+        let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        fs::remove_file(path)?;
+        let mut file = BufWriter::new(file);
+        file.write_all(&format.file_header())?;
+        let (gtids, first_commit, last_commit) = Default::default();
+        Ok(Self { file, bytes: 0, gtids, first_commit, last_commit, drops: 0 })
+    }
+
+    pub(super) fn add(&mut self, event: &TransactionEvent) -> io::Result<()> {
+        if let Some(transaction) = &event.begins {
+            self.last_commit = Timestamp::from_microsecond(transaction.committed_us).unwrap_or_default();
+            if self.gtids.is_empty() {
+                self.first_commit = self.last_commit;
+            }
+            self.gtids.insert(&transaction.source, transaction.number);
+        }
+        let drops =
+            event.statement.as_ref().is_some_and(|(database, text)| !drops::affected(database, text).is_empty());
+        self.drops += u64::from(drops);
+        self.bytes += event.bytes.len();
+        self.file.write_all(&event.bytes)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= SEGMENT_BYTES
+    }
+
+    /// Returns the file for reading.
+    pub(super) fn finish(self) -> io::Result<File> {
+        let mut file = self.file.into_inner().map_err(io::IntoInnerError::into_error)?;
+        file.rewind()?;
+        Ok(file)
+    }
+}

@@ -1,0 +1,157 @@
+//! The content of one history, and the times to which it can be restored. Performs no IO.
+//!
+//! Everything follows from GTID sets. A server can apply a segment if it has the segment's `after`, so a gap, a lost
+//! object and a second archiver need no special case.
+
+use baton_core::model::gtid::GtidSet;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::format::{Backup, Position};
+
+/// The backups and the archive of one history.
+#[derive(Debug, Clone, Default)]
+pub struct Catalog {
+    /// The backups, oldest first.
+    pub backups: Vec<Entry>,
+    /// The archive, in the order in which it is applied.
+    pub spans: Vec<Span>,
+    /// IDs of the backup directories that have no manifest.
+    pub unfinished: Vec<String>,
+    /// Descriptions of the manifests that cannot be read.
+    pub damage: Vec<String>,
+}
+
+/// A backup in the catalog.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// The manifest, without its list of parts.
+    pub manifest: Backup,
+    /// Size in the repository.
+    pub bytes: u64,
+    /// Reason why the backup cannot be read.
+    pub flaw: Option<String>,
+}
+
+/// Segments with consecutive sequence numbers, or the head, which is a span without segments.
+#[derive(Debug, Clone)]
+pub struct Span {
+    /// Names of the segments.
+    pub names: Vec<String>,
+    /// The transactions that a server needs before it can apply the first segment.
+    pub after: GtidSet,
+    /// The position after the last segment.
+    pub end: Position,
+    /// Reason why the segments cannot be read.
+    pub flaw: Option<String>,
+}
+
+/// A period to any moment of which the cluster can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    /// Earliest time.
+    pub from: Timestamp,
+    /// Latest time.
+    pub until: Timestamp,
+}
+
+/// The result of applying as much of the archive as possible to one backup.
+#[derive(Debug, Clone)]
+pub(crate) struct Reach<'a> {
+    pub(crate) backup: &'a Backup,
+    pub(crate) spans: Vec<&'a Span>,
+    pub(crate) gtids: GtidSet,
+    /// The times to which the backup can be restored. `None` until the archive has passed the backup.
+    pub(crate) range: Option<Range>,
+}
+
+/// The transactions that each lossy failover has lost.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Void(pub(crate) Vec<GtidSet>);
+
+impl Void {
+    /// Returns the void transactions of something that was written in `timeline`.
+    pub(crate) fn since(&self, timeline: usize) -> GtidSet {
+        self.0.iter().skip(timeline).fold(GtidSet::default(), |all, lost| all.union(lost))
+    }
+
+    /// Returns the transactions of a position that are not void.
+    pub(crate) fn surviving(&self, position: &Position) -> GtidSet {
+        position.gtids.subtract(&self.since(position.void.len()))
+    }
+}
+
+impl Catalog {
+    /// Returns the newest position of the archive.
+    #[must_use]
+    pub fn end(&self) -> Option<&Position> {
+        self.spans.iter().map(|span| &span.end).max_by_key(|end| (end.sequence, end.until))
+    }
+
+    /// Combines the lists of all positions, which differ if two archivers have run.
+    pub(crate) fn void(&self) -> Void {
+        let mut all: Vec<GtidSet> = Vec::new();
+        for (timeline, lost) in self.spans.iter().flat_map(|span| span.end.void.iter().enumerate()) {
+            match all.get_mut(timeline) {
+                Some(known) => *known = known.union(lost),
+                None => all.push(lost.clone()),
+            }
+        }
+        Void(all)
+    }
+
+    /// Returns why restores do not use a backup, unless it is named.
+    #[must_use]
+    pub fn problem(&self, entry: &Entry) -> Option<String> {
+        let lost = self.void().since(entry.manifest.timeline).intersect(&entry.manifest.gtids);
+        let lost = (!lost.is_empty()).then(|| "it has transactions that a later failover has lost".to_owned());
+        entry.flaw.clone().or(lost)
+    }
+
+    /// Returns the reach of each usable backup, oldest first.
+    pub(crate) fn reaches(&self) -> Vec<Reach<'_>> {
+        let void = self.void();
+        let usable = self.backups.iter().filter(|entry| self.problem(entry).is_none());
+        usable.map(|entry| self.reach(&entry.manifest, &void)).collect()
+    }
+
+    fn reach<'a>(&'a self, backup: &'a Backup, void: &Void) -> Reach<'a> {
+        let mut reach = Reach { backup, spans: Vec::new(), gtids: backup.gtids.clone(), range: None };
+        for span in self.spans.iter().filter(|span| span.flaw.is_none()) {
+            if !reach.gtids.contains(&span.after.subtract(&void.since(span.end.void.len()))) {
+                continue;
+            }
+            let end = void.surviving(&span.end);
+            // If the archive never has all of the backup, a failover has lost the rest before it was archived.
+            if end.contains(&backup.gtids) && span.end.until >= backup.time {
+                let until = reach.range.map_or(span.end.until, |range| range.until.max(span.end.until));
+                reach.range = Some(Range { from: backup.time, until });
+            }
+            reach.gtids = reach.gtids.union(&end);
+            reach.spans.push(span);
+        }
+        reach
+    }
+
+    /// Checks whether a backup leads to the latest known state of the cluster.
+    pub(crate) fn is_current(&self, reach: &Reach<'_>) -> bool {
+        self.end().is_none_or(|end| {
+            let archived = self.void().surviving(end);
+            let ahead_of_archive = reach.backup.time > end.until;
+            reach.gtids.contains(&archived) && (ahead_of_archive || archived.contains(&reach.backup.gtids))
+        })
+    }
+
+    /// Returns the times to which the cluster can be restored, oldest first.
+    #[must_use]
+    pub fn ranges(&self) -> Vec<Range> {
+        let mut merged: Vec<Range> = Vec::new();
+        for range in self.reaches().into_iter().filter_map(|reach| reach.range) {
+            match merged.last_mut() {
+                Some(last) if range.from <= last.until => last.until = last.until.max(range.until),
+                _ => merged.push(range),
+            }
+        }
+        merged
+    }
+}

@@ -1,0 +1,208 @@
+//! Creates the client of an object store.
+
+use std::{collections::BTreeMap, error::Error as _, path::PathBuf, sync::Arc, time::Duration};
+
+use baton_core::instances::protocol::Password;
+use object_store::{
+    Certificate, ClientOptions, ObjectStore, RetryConfig,
+    aws::AmazonS3Builder,
+    azure::{AzureConfigKey, MicrosoftAzureBuilder},
+    gcp::GoogleCloudStorageBuilder,
+    local::LocalFileSystem,
+};
+use serde::{Deserialize, Serialize};
+
+/// Timeout of one request, which transfers at most one part.
+const REQUEST: Duration = Duration::from_secs(120);
+
+/// The keys of a bucket's Secret that Baton reads.
+pub const SECRET_KEYS: [&str; 7] = [
+    "access-key-id",
+    "secret-access-key",
+    "session-token",
+    "ca.crt",
+    "service-account.json",
+    "account-key",
+    "sas-token",
+];
+
+/// The content of a bucket's Secret.
+pub type Credentials = BTreeMap<String, Password>;
+
+/// A bucket or a directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Location {
+    /// AWS S3 or compatible storage.
+    S3 {
+        /// Name of the bucket.
+        bucket: String,
+        /// URL of the service. `None` means AWS.
+        endpoint: Option<String>,
+        /// Region of the bucket. `None` means that of the environment, or `us-east-1`.
+        region: Option<String>,
+    },
+    /// A bucket on Google Cloud Storage.
+    Gcs(String),
+    /// Azure Blob Storage.
+    Azure {
+        /// Name of the storage account.
+        account: String,
+        /// Name of the container.
+        container: String,
+    },
+    /// An existing directory.
+    Directory(PathBuf),
+}
+
+impl Location {
+    /// Returns the URL for messages.
+    #[must_use]
+    pub fn url(&self) -> String {
+        match self {
+            Self::S3 { bucket, .. } => format!("s3://{bucket}"),
+            Self::Gcs(bucket) => format!("gs://{bucket}"),
+            Self::Azure { account, container } => format!("az://{account}/{container}"),
+            Self::Directory(path) => path.display().to_string(),
+        }
+    }
+
+    /// Creates a client, and sends no request yet. Without `credentials`, the client uses the provider's environment
+    /// variables and workload identity.
+    ///
+    /// # Errors
+    /// The settings or credentials are malformed.
+    pub fn open(&self, credentials: Option<&Credentials>, retry: RetryConfig) -> Result<Arc<dyn ObjectStore>, String> {
+        // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let client = self.client_options(credentials)?;
+        let built: object_store::Result<Arc<dyn ObjectStore>> = match self {
+            Self::S3 { bucket, endpoint, region } => {
+                let mut builder = s3(credentials)?.with_bucket_name(bucket);
+                builder = endpoint.iter().fold(builder, AmazonS3Builder::with_endpoint);
+                builder = region.iter().fold(builder, AmazonS3Builder::with_region);
+                builder.with_client_options(client).with_retry(retry).build().map(shared)
+            }
+            Self::Gcs(bucket) => gcs(credentials)?
+                .with_bucket_name(bucket)
+                .with_client_options(client)
+                .with_retry(retry)
+                .build()
+                .map(shared),
+            Self::Azure { account, container } => {
+                let builder = azure(credentials)?.with_account(account).with_container_name(container);
+                builder.with_client_options(client).with_retry(retry).build().map(shared)
+            }
+            Self::Directory(path) => LocalFileSystem::new_with_prefix(path)
+                .map(|store| shared(store.with_fsync(true).with_automatic_cleanup(true))),
+        };
+        built.map_err(|error| short_message(&error))
+    }
+
+    fn client_options(&self, credentials: Option<&Credentials>) -> Result<ClientOptions, String> {
+        let http = matches!(self, Self::S3 { endpoint: Some(endpoint), .. } if endpoint.starts_with("http://"));
+        let client = ClientOptions::new().with_timeout(REQUEST).with_allow_http(http);
+        let Some(Password(pem)) = credentials.and_then(|all| all.get("ca.crt")) else {
+            // An image without CA certificates can still use plain HTTP. Workload identity needs HTTPS.
+            return Ok(client.with_no_system_certificates(http && credentials.is_some()));
+        };
+        let found = Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default();
+        if found.is_empty() {
+            return Err("key ca.crt of the bucket's Secret contains no PEM certificate".to_owned());
+        }
+        Ok(found.into_iter().fold(client, ClientOptions::with_root_certificate).with_no_system_certificates(true))
+    }
+}
+
+fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
+    Arc::new(store)
+}
+
+fn s3(credentials: Option<&Credentials>) -> Result<AmazonS3Builder, String> {
+    let Some(all) = credentials else { return Ok(AmazonS3Builder::from_env()) };
+    let builder = AmazonS3Builder::new()
+        .with_access_key_id(header_value(all, "access-key-id")?)
+        .with_secret_access_key(header_value(all, "secret-access-key")?);
+    Ok(if all.contains_key("session-token") {
+        builder.with_token(header_value(all, "session-token")?)
+    } else {
+        builder
+    })
+}
+
+fn gcs(credentials: Option<&Credentials>) -> Result<GoogleCloudStorageBuilder, String> {
+    let Some(all) = credentials else { return Ok(GoogleCloudStorageBuilder::from_env()) };
+    Ok(GoogleCloudStorageBuilder::new().with_service_account_key(value(all, "service-account.json")?))
+}
+
+fn azure(credentials: Option<&Credentials>) -> Result<MicrosoftAzureBuilder, String> {
+    let Some(all) = credentials else { return Ok(MicrosoftAzureBuilder::from_env()) };
+    Ok(match all.contains_key("sas-token") {
+        true => MicrosoftAzureBuilder::new().with_config(AzureConfigKey::SasKey, header_value(all, "sas-token")?),
+        false => MicrosoftAzureBuilder::new().with_access_key(header_value(all, "account-key")?),
+    })
+}
+
+fn value<'a>(credentials: &'a Credentials, name: &str) -> Result<&'a str, String> {
+    credentials.get(name).map(|it| it.0.as_str()).ok_or_else(|| format!("the bucket's Secret has no key {name}"))
+}
+
+/// Trims a credential, which often ends in a newline, and checks that it is printable ASCII. The value goes into a
+/// request header, and `object_store` panics on an invalid header value.
+fn header_value(credentials: &Credentials, name: &str) -> Result<String, String> {
+    let text = value(credentials, name)?.trim();
+    let usable = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
+    usable.then(|| text.to_owned()).ok_or_else(|| {
+        format!(
+            "key {name} of the bucket's Secret is empty, or contains whitespace or characters that are not printable \
+             ASCII"
+        )
+    })
+}
+
+/// Returns a short error message. The library's own message repeats the whole response, including parts of the request
+/// signature.
+#[must_use]
+pub fn short_message(error: &object_store::Error) -> String {
+    let text = error.to_string();
+    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    if let Some(code) = element("Code") {
+        return format!("{code}: {}", element("Message").unwrap_or_default())
+            .replace("&#34;", "\"")
+            .replace("&quot;", "\"");
+    }
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    causes.last().map_or(text, ToString::to_string)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn secret(key: &str, text: &str) -> Credentials {
+        [(key.to_owned(), Password(text.to_owned()))].into()
+    }
+
+    #[test]
+    fn credentials_are_trimmed_and_must_be_printable_ascii() {
+        let key = |text: &str| header_value(&secret("session-token", text), "session-token");
+        assert_eq!(key(" IQoJb3JpZ2lu/+=\n").as_deref(), Ok("IQoJb3JpZ2lu/+="));
+        for text in ["", "\n", "one\ntwo", "one two", "schl\u{fc}ssel"] {
+            assert!(
+                key(text).unwrap_err().starts_with("key session-token of the bucket's Secret is empty"),
+                "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn each_store_names_the_key_that_its_secret_lacks() {
+        let s3 = Location::S3 { bucket: "b".into(), endpoint: None, region: None };
+        let azure = Location::Azure { account: "a".into(), container: "c".into() };
+        for (location, key) in
+            [(s3, "access-key-id"), (Location::Gcs("b".into()), "service-account.json"), (azure, "account-key")]
+        {
+            let error = location.open(Some(&secret("other", "x")), RetryConfig::default()).unwrap_err();
+            assert_eq!(error, format!("the bucket's Secret has no key {key}"));
+        }
+    }
+}

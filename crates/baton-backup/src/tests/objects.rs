@@ -1,0 +1,155 @@
+//! These tests use a repository in a temporary directory.
+
+use std::{fs, path::Path};
+
+use age::{pq::Identity, secrecy::ExposeSecret};
+use baton_core::instances::protocol::Password;
+use sha2::{Digest, Sha256};
+use tempfile::TempDir;
+
+use super::{at, backup, position, set};
+use crate::{
+    Kind, Progress, data,
+    format::{self, Backup, FORMAT, Head, History, Segment},
+    inventory,
+    plan::Target,
+    prune,
+    repository::{Repository, Settings},
+    retention::Retention,
+    store::Location,
+};
+
+fn key() -> String {
+    format!("# created by age-keygen\n{}\n", Identity::generate().to_string().expose_secret())
+}
+
+fn open(folder: &Path, identity: Option<&str>) -> Repository {
+    let (location, identity) = (Location::Directory(folder.to_owned()), identity.map(|text| Password(text.into())));
+    Repository::open(&Settings { location, prefix: "p".into(), credentials: None, identity }).unwrap()
+}
+
+/// Backs up a directory with a file of `bytes` bytes that cannot be compressed.
+async fn store(repository: &Repository, mut manifest: Backup, bytes: usize) -> (Backup, Vec<u8>) {
+    let folder = TempDir::new().unwrap();
+    let content: Vec<u8> = (0..bytes / 32).flat_map(|index| Sha256::digest(index.to_le_bytes())).collect();
+    fs::create_dir_all(folder.path().join("app/empty")).unwrap();
+    fs::write(folder.path().join("app/t.ibd"), &content).unwrap();
+    fs::write(folder.path().join("auto.cnf"), "uuid").unwrap();
+    (manifest.data, manifest.data_bytes) =
+        data::upload(repository, &manifest.id, folder.path(), &Progress::default()).await.unwrap();
+    data::commit(repository, &manifest).await.unwrap();
+    (manifest, content)
+}
+
+async fn fetch(repository: &Repository, manifest: &Backup) -> crate::Result<Vec<u8>> {
+    let folder = TempDir::new().unwrap();
+    let data = folder.path().join("data");
+    data::download(repository, manifest, &data, &Progress::default()).await?;
+    assert!(data.join("app/empty").is_dir() && !data.join("auto.cnf").exists());
+    Ok(fs::read(data.join("app/t.ibd")).unwrap())
+}
+
+#[tokio::test]
+async fn damaged_part_is_detected_before_it_is_used() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), Some(&key()));
+    let (manifest, content) = store(&repository, backup(10, "1-10"), 9 << 20).await;
+    assert!(manifest.data.parts.len() == 2 && fetch(&repository, &manifest).await.unwrap() == content);
+
+    let part = folder.path().join("p/backups/b010/data.tar.zst.age.0000002");
+    let mut bytes = fs::read(&part).unwrap();
+    bytes[100] ^= 1;
+    for (damaged, expected) in
+        [(Some(&bytes[..]), "is corrupt"), (Some(&bytes[..50]), "has 50 bytes"), (None, "is missing")]
+    {
+        damaged.map_or_else(|| fs::remove_file(&part), |bytes| fs::write(&part, bytes)).unwrap();
+        let error = fetch(&repository, &manifest).await.unwrap_err();
+        assert!(error.kind == Kind::BackupUnusable && error.message.contains(expected), "{error}");
+    }
+    let refusal = inventory::load(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
+    assert!(refusal.message.ends_with("backup b010 is unusable: some of its objects are missing or truncated"));
+}
+
+#[tokio::test]
+async fn backup_needs_its_key_and_an_added_key_does_not_hide_it() {
+    let (folder, old, new) = (TempDir::new().unwrap(), key(), key());
+    let (manifest, content) = store(&open(folder.path(), Some(&old)), backup(10, "1-10"), 64).await;
+    for wrong in [None, Some(new.as_str())] {
+        let repository = open(folder.path(), wrong);
+        assert_eq!(fetch(&repository, &manifest).await.unwrap_err().kind, Kind::InvalidSettings);
+        let refusal = inventory::load(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
+        assert!(refusal.message.contains("it is encrypted for age1"), "{refusal}");
+    }
+    assert_eq!(fetch(&open(folder.path(), Some(&(new + &old))), &manifest).await.unwrap(), content);
+    assert!(crate::keys::Keys::parse("hunter2").is_err() && crate::keys::Keys::parse("# none").is_err());
+}
+
+#[tokio::test]
+async fn newer_format_is_refused_and_a_broken_manifest_is_reported() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    store(&repository, backup(10, "1-10"), 64).await;
+    repository.put("backups/b020/manifest.json", "{\"format\": 1, \"id").await.unwrap();
+    let catalog = inventory::load(&repository).await.unwrap();
+    assert!(catalog.backups.len() == 1 && catalog.damage[0].contains("b020/manifest.json is not a valid manifest"));
+    repository.put("backups/b020/manifest.json", "{\"format\": 2}").await.unwrap();
+    assert_eq!(inventory::load(&repository).await.unwrap_err().kind, Kind::UnsupportedFormat);
+}
+
+#[tokio::test]
+async fn two_clusters_with_one_prefix_have_separate_histories() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    let history = |id: &str, uid: &str| History {
+        format: FORMAT,
+        id: id.into(),
+        cluster: format!("{uid}/shop"),
+        uid: uid.into(),
+        created: at(0),
+        origin: None,
+    };
+    assert!(repository.choose_history(None).await.unwrap_err().message.contains("has no backups"));
+    for id in ["shop-1", "shop-2"] {
+        repository.history(id).claim(&history(id, id)).await.unwrap();
+    }
+    store(&repository.history("shop-1"), backup(10, "1-10"), 64).await;
+    assert_eq!(repository.choose_history(None).await.unwrap(), "shop-1");
+    store(&repository.history("shop-2"), backup(10, "1-10"), 64).await;
+    let several = repository.choose_history(None).await.unwrap_err().message;
+    assert!(several.ends_with("shop-2 (shop-2/shop, created 1970-01-01T00:00:00Z)"), "{several}");
+    assert_eq!(repository.choose_history(Some("shop-2")).await.unwrap(), "shop-2");
+    assert!(repository.choose_history(Some("shop-3")).await.is_err());
+    let taken = repository.history("shop-1").claim(&history("shop-1", "other")).await.unwrap_err();
+    assert!(taken.message.contains("belongs to the cluster shop-1/shop"), "{taken}");
+}
+
+#[tokio::test]
+async fn pruning_deletes_only_what_no_restore_in_the_window_reads() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    // Segment N has the transactions up to 5 * N.
+    for sequence in 2..=10_u32 {
+        let (name, last) = (format::segment_name(sequence.into()), sequence * 5);
+        let data = repository.write_blob(&format::segment_stem(&name), |out| out.write_all(b"log")).await.unwrap();
+        let (after, end) =
+            (set(&format!("1-{}", last - 5)), position(sequence.into(), &format!("1-{last}"), last.into()));
+        let segment = Segment { format: FORMAT, after, end, first_commit: at(0), drops: 0, data };
+        repository.write(&format::segment_manifest(&name), &segment).await.unwrap();
+    }
+    repository.write(format::HEAD, &Head { format: FORMAT, end: position(10, "1-50", 60) }).await.unwrap();
+    for (time, gtids) in [(12, "1-12"), (22, "1-22"), (42, "1-42")] {
+        store(&repository, backup(time, gtids), 64).await;
+    }
+    repository.put("backups/b030/data.tar.zst.0000001", "of a killed Job").await.unwrap();
+
+    let retention = Retention { window_ms: 15_000, min_backups: 1 };
+    for deletes in [true, false] {
+        let catalog = inventory::load(&repository).await.unwrap();
+        assert_eq!(prune::run(&repository, &catalog, retention).await, Ok(deletes));
+    }
+    let catalog = inventory::load(&repository).await.unwrap();
+    let [range] = catalog.ranges()[..] else { panic!("{catalog:?}") };
+    assert_eq!((range.from, range.until, &catalog.spans[0].after), (at(22), at(60), &set("1-20")));
+    assert_eq!(fs::read_dir(folder.path().join("p/backups")).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(folder.path().join("p/binlog")).unwrap().count(), 12);
+}

@@ -1,0 +1,34 @@
+//! A repository that the first version of format 1 wrote stays readable. `format-1` must never be written again. It has a
+//! backup of MySQL 8.4.2 with three rows in `app.t`, and an archive that adds three more and then truncates the table.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+use baton_backup::{
+    Progress, data, drops, inventory,
+    plan::Target,
+    replay::Replay,
+    repository::{Repository, Settings},
+    store::Location,
+};
+use baton_core::{instances::protocol::Password, model::version::Version};
+use tempfile::TempDir;
+
+#[tokio::test]
+async fn format_1_gives_its_data_directory_and_its_relay_logs() {
+    let location = Location::Directory(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format-1").into());
+    let identity = Some(Password(include_str!("format-1/key.txt").into()));
+    let all = Repository::open(&Settings { location, prefix: String::new(), credentials: None, identity }).unwrap();
+    let repository = all.history(&all.choose_history(None).await.unwrap());
+    let catalog = inventory::load(&repository).await.unwrap();
+    assert_eq!((catalog.ranges().len(), catalog.flaws()), (1, Vec::new()));
+    let found = drops::find(&repository, &catalog, Some("app.t"), 5).await.unwrap();
+    assert_eq!(Vec::from_iter(found.iter().map(|it| it.statement.as_str())), ["TRUNCATE app.t"]);
+
+    let plan = catalog.plans(&Target::Before(found[0].gtid.parse().unwrap())).unwrap().remove(0);
+    let (backup, folder) = (data::manifest(&repository, &plan.backup.id).await.unwrap(), TempDir::new().unwrap());
+    let (data, progress) = (folder.path().join("data"), Progress::default());
+    data::download(&repository, &backup, &data, &progress).await.unwrap();
+    assert!(data.join("app/t.ibd").is_file());
+    let mut replay = Replay::new(&repository, &plan, Version::mysql(8, 4, 2)).await.unwrap();
+    while !replay.next_batch(&data, "relay", &progress).await.unwrap().is_empty() {}
+    assert_eq!(replay.planned().subtract(&backup.gtids).count(), 3);
+}

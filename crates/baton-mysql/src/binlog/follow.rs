@@ -1,0 +1,135 @@
+//! Reads a server's position, and follows its binary log by GTID auto-positioning. The reader never sends a semi-sync
+//! ACK, so no commit waits for it.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    time::Duration,
+};
+
+use mysql_async::{BinlogStream, BinlogStreamRequest, Sid};
+use tokio::time::timeout;
+
+use super::{
+    STEP_MS, next,
+    transactions::{Piece, Splitter},
+};
+use crate::{dialect::binlog, error::SessionError, options::Options, rows::Named, session::Session};
+use baton_core::model::{
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::FailureKind,
+    version::{Flavor, Version},
+};
+
+/// Start and size of the range of server IDs for followers. The server disconnects another reader with the same ID.
+const FOLLOWER_ID: u32 = 4_290_000_000;
+const FOLLOWERS: u64 = 4_000_000;
+/// Timeout of the query for the position, in milliseconds.
+const QUERY_MS: u64 = 5000;
+/// Timeout for the next piece, in milliseconds. The server may first skip most of a large file.
+const PIECE_MS: u64 = 120_000;
+
+/// The transactions of a server at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Position {
+    /// Time on the server's clock before the sets were read, in microseconds since the Unix epoch.
+    pub now_us: i64,
+    /// Value of `gtid_executed`. It lacks a commit that still waits for a semi-sync ACK.
+    pub executed: GtidSet,
+    /// Value of `gtid_purged`.
+    pub purged: GtidSet,
+    /// Whether clients could write to the server after the sets were read.
+    pub writable: bool,
+}
+
+/// A session on a server with MySQL 8.0 or later.
+#[derive(Debug)]
+pub struct Source(Session);
+
+impl Source {
+    /// Connects.
+    ///
+    /// # Errors
+    /// The connection fails, or the server's version has no transaction lengths in its binary log.
+    pub async fn connect(addr: &ServerAddr, options: &Options) -> Result<Self, SessionError> {
+        let session = Box::pin(Session::connect_for_large_events(addr, options)).await?;
+        if session.version.flavor != Flavor::MySql || !session.version.has_clone() {
+            return Err(unusable(&format!("it runs {}, but backups need MySQL 8.0.27 or later", session.version)));
+        }
+        Ok(Self(session))
+    }
+
+    /// Returns the server's version.
+    #[must_use]
+    pub fn version(&self) -> Version {
+        self.0.version
+    }
+
+    /// Reads the position.
+    ///
+    /// # Errors
+    /// The query fails, or the server does not use GTIDs. The session must then be dropped.
+    pub async fn position(&mut self) -> Result<Position, SessionError> {
+        let results = self.0.query("the query for the GTID position", binlog::POSITION, 4, QUERY_MS).await?;
+        let text = |name: &str| results.iter().flatten().find_map(|row| Named(row).text(&[name])).unwrap_or_default();
+        if text("gtid_mode") != "ON" {
+            return Err(unusable(&format!("its gtid_mode is {}; set it to ON", text("gtid_mode"))));
+        }
+        let set = |name| text(name).parse::<GtidSet>().map_err(|error| unusable(&error.to_string()));
+        Ok(Position {
+            now_us: text("now_us").parse().map_err(|_| unusable("it reports no valid time"))?,
+            executed: set("executed")?,
+            purged: set("purged")?,
+            writable: text("fenced") == "0",
+        })
+    }
+
+    /// Asks for all transactions that are not in `have`.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn follow(mut self, have: &GtidSet) -> Result<Follower, SessionError> {
+        self.0.query("SET @source_heartbeat_period", binlog::HEARTBEATS, 0, QUERY_MS).await?;
+        let text = have.to_string();
+        let sids: Result<Vec<Sid<'_>>, _> = text.split(',').filter(|it| !it.is_empty()).map(str::parse).collect();
+        let id = FOLLOWER_ID + u32::try_from(RandomState::new().hash_one(()) % FOLLOWERS).unwrap_or_default();
+        let request =
+            BinlogStreamRequest::new(id).with_gtid().with_gtid_set(sids.map_err(|error| unusable(&error.to_string()))?);
+        Ok(Follower { stream: self.0.dump(request, STEP_MS).await?, splitter: Splitter::default() })
+    }
+}
+
+/// An endless stream of a server's transactions.
+pub struct Follower {
+    stream: BinlogStream,
+    splitter: Splitter,
+}
+
+impl std::fmt::Debug for Follower {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Follower").finish_non_exhaustive()
+    }
+}
+
+impl Follower {
+    /// Waits for the next piece. Call this only if the server is known to have more transactions.
+    ///
+    /// # Errors
+    /// The connection fails, nothing arrives in time, or an event is malformed. The stream must then be dropped.
+    pub async fn next(&mut self) -> Result<Piece, SessionError> {
+        let read = async {
+            loop {
+                let event = next(&mut self.stream).await?.ok_or_else(|| unusable("it ended the binary log stream"))?;
+                if let Some(piece) = self.splitter.push(&event).map_err(|error| unusable(&error.to_string()))? {
+                    return Ok(piece);
+                }
+            }
+        };
+        let piece = timeout(Duration::from_millis(PIECE_MS), read).await;
+        piece.unwrap_or_else(|_| Err(SessionError::silent("the binary log dump request", PIECE_MS)))
+    }
+}
+
+fn unusable(why: &str) -> SessionError {
+    SessionError::new(FailureKind::Statement, why)
+}

@@ -1,0 +1,207 @@
+//! Splits the events of a MySQL 8.0 or later binary log into transactions, by the length in each GTID event. The events
+//! come from a server or from a file, and are passed on byte for byte.
+
+use std::io::{self, BufRead, Read};
+
+use mysql_async::binlog::{
+    BinlogChecksumAlg, BinlogVersion,
+    events::{BinlogEventHeader, Event, FormatDescriptionEvent, GtidEvent, QueryEvent},
+};
+
+use super::{MAGIC, bytes, gtid, kind};
+
+/// Offset of the event's length in its header.
+const LENGTH_AT: usize = 9;
+const CHECKSUM_LEN: usize = 4;
+/// Header flags: the event is in no source's binary log, and a reader may skip the event.
+const ARTIFICIAL: u16 = 0x20;
+const IGNORABLE: u16 = 0x80;
+
+/// A part of a binary log.
+#[derive(Debug)]
+pub enum Piece {
+    /// The start of a file.
+    Format(Format),
+    /// An event of a transaction.
+    Event(TransactionEvent),
+}
+
+/// An event, with its place in its transaction.
+#[derive(Debug)]
+pub struct TransactionEvent {
+    /// The transaction that this event starts.
+    pub begins: Option<Transaction>,
+    /// Whether this is the last event of its transaction.
+    pub ends: bool,
+    /// The default database and the text, if the event is a statement.
+    pub statement: Option<(String, String)>,
+    /// The event as it is in the binary log.
+    pub bytes: Vec<u8>,
+}
+
+/// Identity and time of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Transaction {
+    /// Server UUID of the GTID, followed by its tag if it has one.
+    pub source: String,
+    /// Sequence number of the GTID.
+    pub number: u64,
+    /// Commit time on the server that first executed it, in microseconds since the Unix epoch.
+    pub committed_us: i64,
+}
+
+/// The format description event of a file.
+#[derive(Debug, Clone)]
+pub struct Format {
+    bytes: Vec<u8>,
+    server_id: u32,
+    checksum: bool,
+}
+
+impl Format {
+    /// Returns the start of a binary log in this format. An applier refuses a file without a `Previous_gtids` event
+    /// (error 1866), but accepts an empty one.
+    #[must_use]
+    pub fn file_header(&self) -> Vec<u8> {
+        [&MAGIC[..], &self.bytes, &self.event(kind::PREVIOUS_GTIDS, IGNORABLE, &[0; 8])].concat()
+    }
+
+    /// Returns the start of a relay log. Its rotate event resets the applier's logical clock, which starts again in
+    /// each file of the source. MySQL 8.0 otherwise stops with error 1755.
+    #[must_use]
+    pub fn relay_header(&self, source_file: &str) -> Vec<u8> {
+        let body = [&4_u64.to_le_bytes(), source_file.as_bytes()].concat();
+        [self.file_header(), self.event(kind::ROTATE, ARTIFICIAL, &body)].concat()
+    }
+
+    fn event(&self, kind: u8, flags: u16, body: &[u8]) -> Vec<u8> {
+        let length = BinlogEventHeader::LEN + body.len() + if self.checksum { CHECKSUM_LEN } else { 0 };
+        let length = u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes();
+        let (time, position) = ([0; 4], [0; 4]);
+        let mut event =
+            [&time[..], &[kind], &self.server_id.to_le_bytes(), &length, &position, &flags.to_le_bytes(), body]
+                .concat();
+        if self.checksum {
+            event.extend(crc32fast::hash(&event).to_le_bytes());
+        }
+        event
+    }
+}
+
+/// Assigns events to transactions.
+#[derive(Debug, Default)]
+pub(super) struct Splitter {
+    /// Bytes of the current transaction that are still to come.
+    remaining: u64,
+    /// Whether the last transaction was compressed. The driver follows it with its decompressed events.
+    compressed: bool,
+}
+
+impl Splitter {
+    /// Returns the piece for an event, or `None` for an event that a replay does not need.
+    pub(super) fn push(&mut self, event: &Event) -> io::Result<Option<Piece>> {
+        let (header, inside) = (event.header(), self.remaining > 0);
+        let begins = match header.event_type_raw() {
+            other if kind::HEARTBEATS.contains(&other) => return Ok(None),
+            kind::FORMAT | kind::GTID | kind::GTID_TAGGED if inside => {
+                return Err(io::Error::other("the binary log has an incomplete transaction"));
+            }
+            kind::FORMAT => {
+                let checksum = has_checksum(event.footer().get_checksum_alg().ok().flatten());
+                return Ok(Some(Piece::Format(Format {
+                    bytes: bytes(event)?,
+                    server_id: header.server_id(),
+                    checksum,
+                })));
+            }
+            kind::GTID | kind::GTID_TAGGED => Some(self.begin(event)?),
+            _ if inside => None,
+            kind::STOP | kind::ROTATE | kind::PREVIOUS_GTIDS => return Ok(None),
+            other if self.compressed && other != kind::ANONYMOUS => return Ok(None),
+            other => {
+                return Err(io::Error::other(format!("the binary log has an event of type {other} without a GTID")));
+            }
+        };
+        let too_long = || io::Error::other("a transaction in the binary log is longer than its GTID event says");
+        self.remaining = self.remaining.checked_sub(header.event_size().into()).ok_or_else(too_long)?;
+        self.compressed = header.event_type_raw() == kind::PAYLOAD;
+        let statement = (header.event_type_raw() == kind::QUERY).then(|| statement(event)).transpose()?;
+        Ok(Some(Piece::Event(TransactionEvent { begins, ends: self.remaining == 0, statement, bytes: bytes(event)? })))
+    }
+
+    fn begin(&mut self, event: &Event) -> io::Result<Transaction> {
+        let ((source, number), parsed) = (gtid(event)?, event.read_event::<GtidEvent>()?);
+        self.remaining = parsed.tx_length();
+        // The original time is unknown for a transaction that was replicated from MySQL 5.7.
+        let original = Some(parsed.original_commit_timestamp()).filter(|time| *time > 0);
+        let committed_us = original.unwrap_or(parsed.immediate_commit_timestamp()).try_into().unwrap_or(i64::MAX);
+        Ok(Transaction { source, number, committed_us })
+    }
+}
+
+fn has_checksum(algorithm: Option<BinlogChecksumAlg>) -> bool {
+    algorithm == Some(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32)
+}
+
+fn statement(event: &Event) -> io::Result<(String, String)> {
+    let query: QueryEvent<'_> = event.read_event()?;
+    Ok((query.schema().into_owned(), query.query().into_owned()))
+}
+
+/// Reads the pieces of a binary log file.
+#[derive(Debug)]
+pub struct FileReader<R> {
+    input: R,
+    format: FormatDescriptionEvent<'static>,
+    splitter: Splitter,
+}
+
+impl<R: BufRead> FileReader<R> {
+    /// Reads the start of the file.
+    ///
+    /// # Errors
+    /// The input is not a binary log.
+    pub fn new(mut input: R) -> io::Result<Self> {
+        let mut magic = [0; MAGIC.len()];
+        input.read_exact(&mut magic)?;
+        if magic != *MAGIC {
+            return Err(io::Error::other("not a binary log"));
+        }
+        Ok(Self { input, format: FormatDescriptionEvent::new(BinlogVersion::Version4), splitter: Splitter::default() })
+    }
+
+    /// Returns the next piece, or `None` at the end of the file.
+    ///
+    /// # Errors
+    /// An event is malformed, or the file ends inside a transaction.
+    pub fn read(&mut self) -> io::Result<Option<Piece>> {
+        while !self.input.fill_buf()?.is_empty() {
+            let event = self.event()?;
+            if event.header().event_type_raw() == kind::FORMAT {
+                self.format =
+                    event.read_event::<FormatDescriptionEvent<'_>>()?.into_owned().with_footer(event.footer());
+            }
+            if let Some(piece) = self.splitter.push(&event)? {
+                return Ok(Some(piece));
+            }
+        }
+        match self.splitter.remaining {
+            0 => Ok(None),
+            _ => Err(io::Error::other("the binary log ends inside a transaction")),
+        }
+    }
+
+    /// Reads one event. The driver trusts the length in the header, so it is checked here.
+    fn event(&mut self) -> io::Result<Event> {
+        let mut bytes = vec![0; BinlogEventHeader::LEN];
+        self.input.read_exact(&mut bytes)?;
+        let length = bytes.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map_or(0, |it| u32::from_le_bytes(*it));
+        let body = u64::from(length).saturating_sub(BinlogEventHeader::LEN as u64);
+        let read = self.input.by_ref().take(body).read_to_end(&mut bytes)?;
+        let checksum = has_checksum(self.format.footer().get_checksum_alg().ok().flatten());
+        if bytes.len() as u64 != u64::from(length) || checksum && read < CHECKSUM_LEN {
+            return Err(io::Error::other("invalid length in a binary log event header"));
+        }
+        Event::read(&self.format, bytes.as_slice())
+    }
+}
