@@ -1,12 +1,12 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-instances bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-instances bench-backups bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale and update it under writers (root)
+demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale, update and restore it under writers (root)
 	dev/demo.sh
 
 demo-down: ## Remove everything that the demo made
@@ -64,6 +64,9 @@ bench-switchover: ## Measure switchovers and their rollback as writers see them,
 
 bench-instances: ## Measure the creation, updates and scaling of instances as writers see them (minutes; root)
 	dev/test.sh benchmark
+
+bench-backups: ## Measure restores beside mysqldump and mysqlbinlog, the archive lag and the memory (15 minutes; root)
+	dev/test.sh benchmark_backups
 
 bench-http: ## Measure the response times of the API and the web UI (a minute)
 	cargo bench --features testing --bench http

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Runs `make demo`: creates a MySQL cluster from one short manifest, then kills, freezes, scales and updates it while
-# clients write. Prints what the clients noticed, and leaves everything running. A second run reuses what exists.
+# clients write. Prints what the clients noticed, restores a dropped table, and leaves everything running. A second run
+# reuses what exists.
 #
 # usage: [CONTEXT=NAME IMAGES=REGISTRY/PATH] dev/demo.sh       see dev/README.md, "Cluster selection"
 #   BATON_BINARY, BATON_WRITERS_BINARY   use these programs instead of building them
@@ -22,5 +23,9 @@ run fail-primary freeze
 run scale 4
 run scale 3
 run update
+# The repository is a volume that the pods of only one node can share.
+nodes="$("$dev/kubectl" get nodes --output name | wc -l)"
+[ "$nodes" != 1 ] || run backup
 run report
+if [ "$nodes" = 1 ]; then run restore; else say "- skipping the backup and the restore, which need a cluster with one node"; fi
 say "- demo done in $(seconds_since "$start") s"

@@ -14,8 +14,8 @@ cd "$(dirname "$0")/.."
 
 gate=(build sources oldest offline servers e2e)
 all=("${gate[@]}" instances matrix newest packages release install upgrade)
-# The benchmark runs only when it is named.
-known=("${all[@]}" benchmark)
+# The benchmarks run only when they are named.
+known=("${all[@]}" benchmark benchmark_backups)
 
 case "$*" in
   '') stages=("${gate[@]}") ;;

@@ -65,6 +65,400 @@ metadata:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: mysqlbackups.mysql.baton.dev
+spec:
+  group: mysql.baton.dev
+  names:
+    categories:
+    - baton
+    kind: MysqlBackup
+    plural: mysqlbackups
+    shortNames:
+    - myb
+    singular: mysqlbackup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.test.result
+      name: Test
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          One backup of a MysqlCluster into the repository of its spec.backup. Deleting
+          this object cancels a running backup, and never deletes a finished one.
+        properties:
+          spec:
+            description: The cluster to back up, and how the backup is verified.
+            properties:
+              clusterName:
+                description: Name of the MysqlCluster in this namespace.
+                maxLength: 52
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                type: string
+              keep:
+                default: false
+                description: "If true, retention never deletes this backup. Default: false."
+                type: boolean
+              timeout:
+                default: 24h
+                description: "Time after which the backup fails if it is still running. Default: 24h."
+                maxLength: 20
+                pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                    24h
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                - message: timeout must be at least 1m
+                  rule: >-
+                    self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                    duration('1m')
+              verify:
+                default: Start
+                description: |-
+                  Start (default): a server must start from the copy, and the uploaded objects are read back. Restore: Baton also
+                  downloads the backup, runs CHECK TABLE on every table and replays the archive.
+                enum:
+                - Start
+                - Restore
+                type: string
+            required:
+            - clusterName
+            type: object
+            x-kubernetes-validations:
+            - message: the spec is immutable; create a new MysqlBackup
+              rule: self == oldSelf
+          status:
+            description: Progress and result of the backup.
+            properties:
+              bytes:
+                description: Size in the repository, in bytes.
+                format: int64
+                type: integer
+              completionTime:
+                description: Time at which the backup succeeded or failed.
+                format: date-time
+                type: string
+              conditions:
+                description: >-
+                  Ready (the backup has succeeded), Reconciling (it is waiting or running) and
+                  Stalled (it has failed).
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              history:
+                description: >-
+                  The cluster's directory in the repository, and the value for
+                  spec.restore.history.
+                type: string
+              id:
+                description: ID of the backup in the repository, and a value for spec.restore.to.backup.
+                type: string
+              message:
+                default: ""
+                description: Current step, result, or the reason for waiting or failing.
+                type: string
+              observedGeneration:
+                description: Value of metadata.generation that this status reflects.
+                format: int64
+                type: integer
+              phase:
+                default: Pending
+                description: >-
+                  Pending, Running, Succeeded, Failed, or Expired once the backup is no longer in
+                  the repository.
+                enum:
+                - Pending
+                - Running
+                - Succeeded
+                - Failed
+                - Expired
+                type: string
+              startTime:
+                description: Time at which Baton created the Job.
+                format: date-time
+                type: string
+              test:
+                description: Result of the restore test, with spec.verify Restore.
+                properties:
+                  message:
+                    description: Extent of the test, or the reason why it failed.
+                    type: string
+                  result:
+                    description: Passed or Failed.
+                    enum:
+                    - Passed
+                    - Failed
+                    type: string
+                  time:
+                    description: Time at which the test ended.
+                    format: date-time
+                    type: string
+                required:
+                - message
+                - result
+                - time
+                type: object
+            type: object
+        required:
+        - spec
+        title: MysqlBackup
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Generated by `baton crds`; the fields are explained by `kubectl explain`.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: mysqlbackupschedules.mysql.baton.dev
+spec:
+  group: mysql.baton.dev
+  names:
+    categories:
+    - baton
+    kind: MysqlBackupSchedule
+    plural: mysqlbackupschedules
+    shortNames:
+    - mybs
+    singular: mysqlbackupschedule
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .spec.schedule
+      name: Schedule
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.lastScheduleTime
+      name: Last
+      type: date
+    - jsonPath: .status.nextScheduleTime
+      name: Next
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Creates MysqlBackups on a cron schedule. It runs one backup at a time, and
+          makes up for missed runs with a single one.
+        properties:
+          spec:
+            description: The cluster, the times and the settings of the backups.
+            properties:
+              clusterName:
+                description: Name of the MysqlCluster in this namespace.
+                maxLength: 52
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                type: string
+              schedule:
+                description: |-
+                  Cron expression with five fields, as for a CronJob, for example "0 2 * * *"; or @hourly, @daily, @weekly or
+                  @monthly.
+                maxLength: 128
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    schedule must have five fields (minute, hour, day of month, month, day of
+                    week), or be a name such as @daily
+                  rule: self.matches('^ *(@[a-z]+|[^ ]+( +[^ ]+){4}) *$')
+              suspend:
+                default: false
+                description: "If true, the schedule creates no backups. Default: false."
+                type: boolean
+              timeZone:
+                description: "IANA time zone of the schedule, for example Europe/Berlin. Default: UTC."
+                maxLength: 64
+                minLength: 1
+                type: string
+              timeout:
+                default: 24h
+                description: "Time after which a backup fails if it is still running. Default: 24h."
+                maxLength: 20
+                pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                    24h
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                - message: timeout must be at least 1m
+                  rule: >-
+                    self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                    duration('1m')
+              verify:
+                default: Start
+                description: |-
+                  Start (default): a server must start from each copy. Restore: each backup is also a restore test, whose result
+                  appears in status.backup.lastTest of the cluster.
+                enum:
+                - Start
+                - Restore
+                type: string
+            required:
+            - clusterName
+            - schedule
+            type: object
+          status:
+            description: State of the schedule.
+            properties:
+              conditions:
+                description: >-
+                  Ready (the schedule is valid and its cluster has a repository) and Stalled (the
+                  opposite; see the message).
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              lastScheduleTime:
+                description: Time at which the schedule last created a MysqlBackup.
+                format: date-time
+                type: string
+              nextScheduleTime:
+                description: Time at which the next backup is due.
+                format: date-time
+                type: string
+              observedGeneration:
+                description: Value of metadata.generation that this status reflects.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        title: MysqlBackupSchedule
+        type: object
+        x-kubernetes-validations:
+        - message: >-
+            metadata.name must not be longer than 52 characters, because it is part of the
+            names of the MysqlBackups
+          rule: self.metadata.name.size() <= 52
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Generated by `baton crds`; the fields are explained by `kubectl explain`.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: mysqlclusters.mysql.baton.dev
 spec:
   group: mysql.baton.dev
@@ -127,6 +521,254 @@ spec:
           spec:
             description: Configuration of one MySQL replication cluster.
             properties:
+              backup:
+                description: |-
+                  Repository for backups and the continuous binary log archive. Baton takes the first backup at once; a
+                  MysqlBackupSchedule adds more. Requires backups.enabled in the Helm chart.
+                properties:
+                  archive:
+                    default:
+                      interval: 10s
+                    description: Settings for the binary log archive.
+                    properties:
+                      interval:
+                        default: 10s
+                        description: |-
+                          Time between uploads, from 1s to 10m. If all servers are lost, so are the transactions since the last upload.
+                          Default: 10s.
+                        maxLength: 20
+                        pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                        - message: archive.interval must be between 1s and 10m
+                          rule: >-
+                            self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                            duration('1s') && duration(self) <= duration('10m')
+                    type: object
+                  azure:
+                    description: Container on Azure Blob Storage.
+                    properties:
+                      account:
+                        description: Name of the storage account.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
+                      container:
+                        description: Name of an existing container.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the blob names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - account
+                    - container
+                    type: object
+                  encryption:
+                    description: |-
+                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
+                      the replication account. Default: none.
+                    properties:
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  gcs:
+                    description: Bucket on Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 222
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  image:
+                    description: |-
+                      MySQL image of the backup Jobs. Its version must be able to clone the servers. Default: the image of the
+                      instances; required without them.
+                    maxLength: 512
+                    minLength: 1
+                    pattern: ^\S+$
+                    type: string
+                  maxRate:
+                    description: "Bytes per second that a backup reads from its server, for example 50Mi; at least 1Mi. Default: no limit."
+                    pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  resources:
+                    description: "CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory."
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: |-
+                          Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                          follows the memory limit, or else the memory request.
+                        maxProperties: 16
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: "Requests by resource name, for example cpu: 2."
+                        maxProperties: 16
+                        type: object
+                    type: object
+                  retention:
+                    default:
+                      minBackups: 2
+                      window: 336h
+                    description: Rules for deleting old backups and binary logs.
+                    properties:
+                      minBackups:
+                        default: 2
+                        description: "Number of the newest backups that are kept whatever their age. Default: 2."
+                        maximum: 1000.0
+                        minimum: 1.0
+                        type: integer
+                      window:
+                        default: 336h
+                        description: "Time before the newest backup within which every moment stays restorable. Default: 336h, which is 14 days."
+                        maxLength: 20
+                        pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                    type: object
+                  s3:
+                    description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      endpoint:
+                        description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
+                        maxLength: 300
+                        minLength: 1
+                        pattern: >-
+                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object keys, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      region:
+                        description: "Region of the bucket. Default: us-east-1."
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                          session-token, and ca.crt for a private CA. Default: workload identity.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  scratch:
+                    default: {}
+                    description: Temporary volume of a backup Job, which holds one copy of the data.
+                    properties:
+                      className:
+                        description: "Name of the StorageClass. Default: that of the instances, or else the default class."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      size:
+                        description: |-
+                          Size, which must exceed the data by the redo log and 500Mi. Default: the largest size of the instances' volumes.
+                          Without instances, the default is an emptyDir on the node's disk.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  serviceAccountName:
+                    description: |-
+                      ServiceAccount in this namespace for the pods that use the repository. Without a secretName, they log in to the
+                      bucket with its workload identity. Default: none.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  volume:
+                    description: >-
+                      PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
+                      prefer a bucket.
+                    properties:
+                      claimName:
+                        description: |-
+                          Name of the PersistentVolumeClaim. Several pods mount it at once, so it needs the access mode ReadWriteMany
+                          unless all of them run on one node.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      prefix:
+                        description: "Directory on the volume, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: exactly one of s3, gcs, azure and volume must be set
+                  rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
+                - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
+                  rule: >-
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
+                    has(self.gcs.secretName) || has(self.azure.secretName)
               clusterName:
                 description: |-
                   Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
@@ -1425,6 +2067,193 @@ spec:
                     - Repair
                     type: string
                 type: object
+              restore:
+                description: |-
+                  Repository from which a new cluster gets its data. It can be corrected until the restore has succeeded, and has
+                  no effect afterwards. status.restore shows the outcome.
+                properties:
+                  azure:
+                    description: Container on Azure Blob Storage.
+                    properties:
+                      account:
+                        description: Name of the storage account.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
+                      container:
+                        description: Name of an existing container.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the blob names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - account
+                    - container
+                    type: object
+                  encryption:
+                    description: |-
+                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
+                      the replication account. Default: none.
+                    properties:
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  gcs:
+                    description: Bucket on Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 222
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  history:
+                    description: |-
+                      The cluster to restore, as its status.backup.history names it, for example shop-7f3c9a1e. Required if several
+                      clusters have written to the prefix; the error then lists them.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  s3:
+                    description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      endpoint:
+                        description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
+                        maxLength: 300
+                        minLength: 1
+                        pattern: >-
+                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object keys, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      region:
+                        description: "Region of the bucket. Default: us-east-1."
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                          session-token, and ca.crt for a private CA. Default: workload identity.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  serviceAccountName:
+                    description: |-
+                      ServiceAccount in this namespace for the pods that use the repository. Without a secretName, they log in to the
+                      bucket with its workload identity. Default: none.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  to:
+                    description: "The moment to restore. Default: the end of the archive."
+                    properties:
+                      backup:
+                        description: ID of a backup, or the name that its MysqlBackup had. No binary log is replayed.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      beforeGtid:
+                        description: |-
+                          GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop prints that of a DROP or
+                          TRUNCATE.
+                        maxLength: 100
+                        pattern: ^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$
+                        type: string
+                      time:
+                        description: >-
+                          Time in RFC 3339 format, for example 2027-01-05T09:30:00Z. The restore ends
+                          before the first later commit.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: exactly one of time, beforeGtid and backup must be set
+                      rule: "[has(self.time), has(self.beforeGtid), has(self.backup)].exists_one(x, x)"
+                  volume:
+                    description: >-
+                      PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
+                      prefer a bucket.
+                    properties:
+                      claimName:
+                        description: |-
+                          Name of the PersistentVolumeClaim. Several pods mount it at once, so it needs the access mode ReadWriteMany
+                          unless all of them run on one node.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      prefix:
+                        description: "Directory on the volume, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: exactly one of s3, gcs, azure and volume must be set
+                  rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
+                - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
+                  rule: >-
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
+                    has(self.gcs.secretName) || has(self.azure.secretName)
               routing:
                 description: |-
                   Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
@@ -1774,6 +2603,16 @@ spec:
               rule: "!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)"
             - message: routing.dns requires routing.dns.name or spec.domain
               rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)"
+            - message: >-
+                backup.image is required without instances; set it to a MySQL image with the
+                version of the servers
+              rule: "!has(self.backup) || has(self.backup.image) || has(self.instances)"
+            - message: restore requires instances, without servers or podSelector
+              rule: "!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)"
+            - message: >-
+                restore cannot be added to an existing cluster; create a new MysqlCluster with
+                another name
+              rule: "!has(self.restore) || has(oldSelf.restore)"
             - message: discovery.addresses Resolve is not supported yet; list the servers by IP address
               rule: self.discovery.addresses != 'Resolve'
             - message: "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"
@@ -1809,10 +2648,95 @@ spec:
                   Number of servers that respond to probes, out of all known servers, for example
                   3/4.
                 type: string
+              backup:
+                description: Backups and the times to which the cluster can be restored (spec.backup).
+                properties:
+                  backups:
+                    description: The backups in the repository, oldest first; at most the newest 64.
+                    items:
+                      description: A backup in the repository.
+                      properties:
+                        bytes:
+                          description: Size in the repository, in bytes.
+                          format: int64
+                          type: integer
+                        id:
+                          description: ID of the backup, and a value for spec.restore.to.backup.
+                          type: string
+                        name:
+                          description: Name of the MysqlBackup that made it.
+                          type: string
+                        problem:
+                          description: Reason why restores do not use this backup.
+                          type: string
+                        time:
+                          description: Time after which the backup has no commit.
+                          format: date-time
+                          type: string
+                      required:
+                      - bytes
+                      - id
+                      - name
+                      - time
+                      type: object
+                    type: array
+                  history:
+                    description: >-
+                      Name of this cluster's directory in the repository, and the value for
+                      spec.restore.history.
+                    type: string
+                  lastTest:
+                    description: Result of the latest restore test.
+                    properties:
+                      message:
+                        description: Extent of the test, or the reason why it failed.
+                        type: string
+                      result:
+                        description: Passed or Failed.
+                        enum:
+                        - Passed
+                        - Failed
+                        type: string
+                      time:
+                        description: Time at which the test ended.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - result
+                    - time
+                    type: object
+                  recoverable:
+                    description: |-
+                      The times to which the cluster can be restored, oldest first; at most 32 ranges. A gap in the archive starts a
+                      new range.
+                    items:
+                      description: A period to any moment of which the cluster can be restored.
+                      properties:
+                        from:
+                          description: Earliest time.
+                          format: date-time
+                          type: string
+                        until:
+                          description: "Latest time. Absent while the archive is current: the range then ends about spec.backup.archive.interval ago."
+                          format: date-time
+                          type: string
+                      required:
+                      - from
+                      type: object
+                    type: array
+                  voidGtids:
+                    description: |-
+                      GTIDs that were archived and then lost in a failover, which is possible without semi-sync. Restores leave them
+                      out.
+                    type: string
+                required:
+                - history
+                type: object
               binlogReaders:
                 description: |-
-                  Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
-                  failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
+                  Hosts of clients that read a binary log but are not replicas, such as Debezium, canal, mysqlbinlog or Baton's
+                  archiver. They have no effect on a failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
                 items:
                   type: string
                 type: array
@@ -1825,7 +2749,8 @@ spec:
                   replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
                   automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
                   progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-                  intended effect. UpToDate: all instances work and match the spec.
+                  intended effect. UpToDate: all instances work and match the spec. BackedUp: a current backup exists. Archiving:
+                  new transactions reach the repository.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2196,6 +3121,27 @@ spec:
                   Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
                   second rebuild for the same failover.
                 type: string
+              restore:
+                description: >-
+                  Outcome of spec.restore. Until there is one, rollout shows its progress or its
+                  problem.
+                properties:
+                  gtids:
+                    description: GTID set of the restored server, which equals the planned one.
+                    type: string
+                  message:
+                    description: Description of the outcome.
+                    type: string
+                  phase:
+                    description: "Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those."
+                    enum:
+                    - Succeeded
+                    - Skipped
+                    type: string
+                required:
+                - message
+                - phase
+                type: object
               rollout:
                 description: Progress of creating, scaling and updating the instances.
                 properties:
@@ -4602,7 +5548,7 @@ rules:
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
     verbs: [get, list, watch]
   - apiGroups: [mysql.baton.dev]
-    resources: [mysqldatabases, mysqlusers]
+    resources: [mysqlbackups, mysqlbackupschedules, mysqldatabases, mysqlusers]
     verbs: [get, list, watch]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters/scale]
@@ -4623,6 +5569,9 @@ metadata:
 rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlbackups, mysqlbackupschedules]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters/scale]
@@ -4967,6 +5916,47 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: baton-backups
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector: {}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  variables:
+    # A fleet's template is checked too, because the operator copies it into clusters with its own permissions.
+    - name: fleet
+      expression: request.resource.resource == 'mysqlfleets'
+    - name: new
+      expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
+    # Another source gives a fleet other clusters, so its repositories count as new.
+    - name: old
+      expression: >-
+        oldObject == null || variables.fleet && dyn(object.spec).source != dyn(oldObject.spec).source
+        ? dyn({}) : variables.fleet ? dyn(oldObject.spec).template : dyn(oldObject.spec)
+    - name: changed
+      expression: >-
+        ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null && variables.new[?field] != variables.old[?field])
+  validations:
+    - expression: "!('backup' in variables.changed)"
+      message: "backups run as pods, but the operator has no permission to create them; upgrade the chart with backups.enabled=true"
+    - expression: >-
+        size(variables.changed) == 0 || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+      message: "backups and restores run as pods, so setting or changing them requires permission to create pods in this namespace"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: baton-hooks
   labels:
     app.kubernetes.io/name: baton
@@ -5103,10 +6093,16 @@ spec:
         variables.new.?queries != variables.old.?queries ||
         variables.new.?promotion.?lagQuery != variables.old.?promotion.?lagQuery ||
         variables.new.?failover.?export != variables.old.?failover.?export ||
+        variables.new.?backup != variables.old.?backup ||
         variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
     - name: export
       expression: >-
         variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})
+    # A new instance image would get the secrets of an unchanged repository too.
+    - name: repositories
+      expression: >-
+        ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null &&
+        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field])
     - name: hooks
       expression: >-
         (variables.new.?hooks.orValue(null) == null ? [] : variables.new.?hooks.value()).filter(h, !(h in (variables.old.?hooks.orValue(null) == null ? [] : variables.old.?hooks.value())))
@@ -5130,6 +6126,10 @@ spec:
           .filter(p, p.?proxysql.hasValue() && !(p in (variables.old.?routing.?proxies.orValue(null) == null ? [] : variables.old.?routing.?proxies.value())))
           .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
         (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        variables.repositories.map(r, r.?s3.?secretName.orValue('')) +
+        variables.repositories.map(r, r.?gcs.?secretName.orValue('')) +
+        variables.repositories.map(r, r.?azure.?secretName.orValue('')) +
+        variables.repositories.map(r, r.?encryption.?secretName.orValue('')) +
         variables.hooks.map(h, h.?http.?secretName.orValue('')) +
         variables.hooks.map(h, h.?sql.?secretName.orValue('')) +
         variables.hooks.map(h, h.?dns.?rfc2136.?tsigSecretName.orValue(''))
@@ -5139,6 +6139,8 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
+        variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, (
           (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?configMapKeyRef.?name.hasValue(), 'configmaps/' + e.valueFrom.configMapKeyRef.name) +
@@ -5301,6 +6303,20 @@ spec:
   validations:
     - expression: "false"
       message: "the operator does not manage MysqlUsers and MysqlDatabases; upgrade the chart with users.enabled=true"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: baton-backups
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-backups
+  validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -9,6 +9,7 @@ mod instance_pods;
 mod job;
 mod plugin;
 mod replay;
+mod repository;
 mod traces;
 
 use std::{io::Write, net::SocketAddr, path::PathBuf, process::ExitCode};
@@ -45,10 +46,10 @@ pub struct Cli {
 enum Command {
     /// Run the operator.
     Operator(Box<Operator>),
-    /// Run a failover or an export. Used by the Jobs that the operator creates.
+    /// Run a failover, an export or the archiver. Used by the pods that the operator creates.
     #[command(subcommand)]
     Job(job::Job),
-    /// Run or check a MySQL server that Baton created. Used by the pods of spec.instances.
+    /// Run, check or back up a MySQL server. Used by the pods of spec.instances and by backup Jobs.
     #[command(subcommand)]
     Instance(instance::Instance),
     /// Run a built-in hook, configured by environment variables. Used by hook Jobs.
@@ -56,6 +57,9 @@ enum Command {
     Hook(hook::Hook),
     /// Run a `kubectl baton` command without installing the plugin.
     Kubectl(Box<plugin::Plugin>),
+    /// Read a backup repository, with or without its cluster.
+    #[command(subcommand)]
+    Repository(repository::Command),
     /// Print the custom resource definitions as YAML.
     Crds,
     /// Print the OpenAPI description of the orchestrator-compatible API as YAML.
@@ -197,6 +201,7 @@ pub fn main() -> ExitCode {
         Command::Hook(hook) => hook::run(hook),
         Command::Kubectl(plugin) => plugin::run(*plugin),
         Command::Import(import) => import::run(import),
+        Command::Repository(command) => repository::run(command),
         Command::Replay(replay) => replay::run(&replay),
     }
 }
@@ -238,7 +243,8 @@ fn run(operator: Operator) -> ExitCode {
         level,
         pod_name: operator.pod_name,
         jobs: operator.jobs.settings(operator.lease_tier),
-        instances: operator.instances.settings(),
+        instances: operator.instances.for_instances(),
+        backups: operator.instances.for_backups(),
         users: operator.users,
         traces: operator.traces.settings(),
         files: operator.orchestrator_settings.map(|folder| Files { folder, reader: reload::read }),

@@ -1,11 +1,13 @@
 //! The operator's control loops, one module per feature. They connect Kubernetes resources to the engine. None of them
 //! decides which server is promoted.
 
+pub(crate) mod backups;
 pub mod cluster;
 pub mod failover;
 pub mod fleet;
 pub(crate) mod hooks;
 pub mod instances;
+mod optional_kinds;
 pub mod quarantine;
 pub mod routing;
 pub(crate) mod shared;

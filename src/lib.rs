@@ -3,7 +3,7 @@
 //! `docs/architecture.md` describes the crates and modules.
 
 #[doc(inline)]
-pub use {baton_api as api, baton_core as core, baton_engine as engine, baton_mysql as mysql};
+pub use {baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql};
 
 pub mod cli;
 mod compat;

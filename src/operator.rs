@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 pub use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
 use crate::{
     controllers::{
+        backups,
         cluster::{
             leadership,
             mysql_cluster::{Controller, Scope},
@@ -95,6 +96,8 @@ pub struct Settings {
     pub jobs: Option<JobSettings>,
     /// Settings for the pods of `spec.instances`. With `None`, the operator runs no servers.
     pub instances: Option<InstanceSettings>,
+    /// Settings for the pods of `spec.backup`. With `None`, the operator makes no backups.
+    pub backups: Option<InstanceSettings>,
     /// Whether the operator reconciles `MysqlUser` and `MysqlDatabase` objects.
     pub users: bool,
     /// OTLP collector for recovery traces. `None` disables tracing.
@@ -242,6 +245,7 @@ fn start_controllers(shared: &Shared, settings: &Settings, clusters: &Controller
     let mut tasks = vec![
         spawn(fleet::run(shared.clone(), namespaces())),
         spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), clusters.known())),
+        spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), clusters.known())),
     ];
     tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), clusters.known()))));
     tasks

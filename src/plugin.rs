@@ -5,6 +5,7 @@
 
 pub mod ack;
 mod anonymize;
+pub(crate) mod backup;
 pub mod doctor;
 pub mod explain;
 pub mod failover;
@@ -20,6 +21,7 @@ mod reader;
 mod redact;
 pub mod report;
 mod resolve;
+pub(crate) mod restore;
 pub(crate) mod rollout;
 pub mod session;
 pub mod simulate;

@@ -1,6 +1,7 @@
 //! Renders clusters and recoveries as text, from their Kubernetes resources. The kubectl plugin and the web page share
 //! this code, so they use the same wording.
 
+pub(crate) mod backups;
 pub mod cluster;
 pub mod gitops;
 pub mod history;

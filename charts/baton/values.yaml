@@ -81,6 +81,12 @@ instances:
   # manages. A pod can run as any ServiceAccount of its namespace, so consider setting `namespaces` too.
   enabled: false
 
+# Backups and the binary log archive, for a MysqlCluster with spec.backup. A restore needs instances.enabled instead.
+backups:
+  # Let the operator create Deployments, Jobs and Secrets in the namespaces that it manages. Their pods can run as any
+  # ServiceAccount of their namespace, so consider setting `namespaces` too.
+  enabled: false
+
 # MysqlUser and MysqlDatabase, for existing servers as well as for instances.
 users:
   # Let the operator manage accounts and databases, and write the Secrets of the accounts.
@@ -89,7 +95,7 @@ users:
 rbac:
   create: true
   # If false, the chart creates objects only in `namespaces` and the release namespace. A cluster administrator must then
-  # install the CRDs (set crds.install to false). Jobs, fleets, instances and Token authentication are
+  # install the CRDs (set crds.install to false). Jobs, fleets, instances, backups and Token authentication are
   # not available.
   clusterWide: true
   # Let the operator read nodes, to find the zone and region of MySQL pods.

@@ -12,6 +12,7 @@ name=${1:-}
 # The name without its release series.
 program=${name%%-[0-9]*}
 case $name in
+  age) packages=('age=1.3.1' 'zstd=1.5.7') ;;
   argocd) packages=('argocd-cli=3.4.3') ;;
   cargo-nextest) packages=('cargo-nextest=0.9.132') ;;
   consul) packages=('consul=1.7.3') ;;
@@ -23,6 +24,7 @@ case $name in
   helm) packages=('kubernetes-helm=4.2.0') ;;
   kubernetes-1.30) packages=('kubernetes-server=1.30.3' 'kubernetes-client=1.30.3') program=kubectl ;;
   kubernetes-1.34) packages=('kubernetes-server=1.34.3' 'kubernetes-node=1.34.3' 'kubernetes-client=1.34.3') program=kubectl ;;
+  mysqldump) packages=('mysql-client=8.4.2') ;;
   mysqld-5.7) packages=('mysql=5.7.20') ;;
   mysqld-8.0) packages=('mysql-server=8.0.33') ;;
   mysqld-8.4) packages=('mysql-server=8.4.2') ;;

@@ -12,8 +12,8 @@ smoke='binary(=instances) & test(/^smoke::/)'
 # Chart values with which a debug build of the operator keeps up beside many servers on two cores.
 busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
-# fidelity, Argo CD and krew.
-matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures)::/) | binary(=operator) & test(/^krew::|argo_cd/)'
+# fidelity, the faults of backups, Argo CD and krew.
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures|backup::(faults|format|times))::/) | binary(=operator) & test(/^krew::|argo_cd/)'
 
 # nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
 nextest() {
@@ -45,7 +45,7 @@ operator_for_instances() {
   dev/images/load.sh "${@:2}"
   # The CRDs may remain from the release of tests/e2e.
   dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace --take-ownership \
-    --set image.tag=dev,instances.enabled=true,users.enabled=true --set "$1" --wait --timeout 300s >/dev/null
+    --set image.tag=dev,instances.enabled=true,backups.enabled=true,users.enabled=true --set "$1" --wait --timeout 300s >/dev/null
 }
 
 # Builds the tests once per run and lists them. With that list nextest does not call Cargo, which the linters keep locked.
@@ -141,9 +141,15 @@ stage_benchmark() {
   nextest 'binary(=instances) & test(/^benchmark::/)' --run-ignored all --no-capture
 }
 
+stage_benchmark_backups() {
+  [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
+  dev/s3/build.sh >/dev/null
+  BATON_BINARY="${BATON_BINARY:-$PWD/target/release/baton}" nextest 'binary(=mysql) & test(/^backup::benchmark::/)' --run-ignored all --no-capture
+}
+
 stage_matrix() {
   dev/packages/build.sh >/dev/null
-  for name in argocd redis-server flux; do dev/conda/fetch.sh "$name" >/dev/null; done
+  for name in age argocd redis-server flux; do dev/conda/fetch.sh "$name" >/dev/null; done
   kubernetes matrix 1.34 --control-plane
   dev/kubernetes/enter.sh dev/flux.sh
   use_memory

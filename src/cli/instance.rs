@@ -5,7 +5,7 @@ use std::{
     future::Future,
     io,
     net::{IpAddr, Ipv6Addr, SocketAddr},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
@@ -17,7 +17,10 @@ use crate::{
         protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
         settings::Config,
     },
-    jobs::instance::{self, Image, Settings},
+    jobs::instance::{
+        self, Image, Settings,
+        backup::{self, Order},
+    },
     telemetry::logging::{self, Format, Level},
 };
 
@@ -37,9 +40,11 @@ pub(super) enum Instance {
     Run(Box<Run>),
     /// Check that the image has a supported mysqld that accepts the options. The exit code is 0 for either result.
     Check(Check),
+    /// Clone a server, verify the copy and upload it. The operator sends the servers and the repository.
+    Backup(Box<Backup>),
 }
 
-/// The flags that `run` and `check` share.
+/// The flags that `run`, `check` and `backup` share.
 #[derive(Debug, Args)]
 struct Common {
     /// MySQL options, as a JSON object of strings.
@@ -54,6 +59,9 @@ struct Common {
     /// Directory for the temporary files of mysqld.
     #[arg(long, env = "BATON_TMP_DIR", default_value = "/tmp")]
     tmp_dir: PathBuf,
+    /// Mount point of the volume. The data directory is data/ in it.
+    #[arg(long, env = "BATON_VOLUME", default_value = "/var/lib/mysql")]
+    volume: PathBuf,
 }
 
 /// Arguments of `baton instance run`.
@@ -70,24 +78,62 @@ pub(super) struct Run {
     /// IP address of the pod, for report_host and admin_address.
     #[arg(long, env = "POD_IP")]
     pod_ip: IpAddr,
-    /// Mount point of the persistent volume. The data directory is data/ in it.
-    #[arg(long, env = "BATON_VOLUME", default_value = "/var/lib/mysql")]
-    volume: PathBuf,
     /// Directory with tls.crt, tls.key and ca.crt for mysqld.
     #[arg(long, env = "BATON_SERVER_TLS", default_value = "/etc/baton/server-tls")]
     server_tls: PathBuf,
-    /// Directory with tls.crt, tls.key and ca.crt for the control port. A client needs a certificate from this CA.
-    #[arg(long, env = "BATON_MANAGER_TLS", default_value = "/etc/baton/manager-tls")]
-    manager_tls: PathBuf,
-    /// Listen address for the operator's requests.
-    #[arg(long, env = "BATON_CONTROL_ADDRESS", default_value_t = all_interfaces(CONTROL_PORT))]
-    control_address: SocketAddr,
     /// Listen address for the readiness probe (/readyz).
     #[arg(long, env = "BATON_READINESS_ADDRESS", default_value_t = all_interfaces(READINESS_PORT))]
     readiness_address: SocketAddr,
+    #[command(flatten)]
+    control: Control,
+}
+
+/// The flags of every process that the operator controls.
+#[derive(Debug, Args)]
+pub(super) struct Control {
+    /// Directory with tls.crt, tls.key and ca.crt for the control port. A client needs a certificate from this CA.
+    #[arg(long, env = "BATON_MANAGER_TLS", default_value = "/etc/baton/manager-tls")]
+    pub(super) manager_tls: PathBuf,
+    /// Listen address for the operator's requests.
+    #[arg(long, env = "BATON_CONTROL_ADDRESS", default_value_t = all_interfaces(CONTROL_PORT))]
+    pub(super) control_address: SocketAddr,
     /// Log level or filter, for example info or baton=debug,warn.
     #[arg(long, env = "BATON_LOG_LEVEL", default_value = "info")]
     log_level: String,
+}
+
+impl Control {
+    pub(super) fn start_logging(&self) -> io::Result<()> {
+        let level = self.log_level.parse::<Level>().map_err(io::Error::other)?;
+        logging::start(&level, Format::automatic()).map(drop).map_err(io::Error::other)
+    }
+}
+
+/// Arguments of `baton instance backup`.
+#[derive(Debug, Args)]
+pub(super) struct Backup {
+    #[command(flatten)]
+    common: Common,
+    /// Name of the MysqlBackup.
+    #[arg(long)]
+    name: String,
+    /// Name of this container's image, for the manifest.
+    #[arg(long, default_value = "")]
+    image: String,
+    /// Also restore the backup, check its tables and replay the archive.
+    #[arg(long)]
+    test: bool,
+    /// Exempt the backup from retention.
+    #[arg(long)]
+    keep: bool,
+    /// Maximum rate of the clone in MiB per second. 0 means no limit.
+    #[arg(long, default_value_t = 0)]
+    rate_mib: u64,
+    /// File to write the result to, as JSON.
+    #[arg(long, env = "BATON_RESULT_FILE", default_value = "/dev/termination-log")]
+    result_file: PathBuf,
+    #[command(flatten)]
+    control: Control,
 }
 
 /// Arguments of `baton instance check`.
@@ -106,6 +152,24 @@ impl Common {
         let (run_dir, tmp_dir) = (std::path::absolute(self.run_dir)?, std::path::absolute(self.tmp_dir)?);
         Ok((Image { mysqld: self.mysqld, run_dir, tmp_dir }, self.mysql_config))
     }
+
+    /// Returns the settings of a process whose servers listen only on a socket.
+    fn settings(self, control: Control) -> io::Result<Settings> {
+        let volume = std::path::absolute(&self.volume)?;
+        let (image, config) = self.split()?;
+        Ok(Settings {
+            image,
+            config,
+            volume,
+            server_id: 1,
+            port: 0,
+            pod_ip: Ipv6Addr::LOCALHOST.into(),
+            server_tls: PathBuf::new(),
+            manager_tls: control.manager_tls,
+            control_address: control.control_address,
+            readiness_address: (Ipv6Addr::LOCALHOST, 0).into(),
+        })
+    }
 }
 
 fn parse_config(text: &str) -> Result<Config, serde_json::Error> {
@@ -121,27 +185,41 @@ pub(super) fn run(command: Instance) -> ExitCode {
         Instance::Install { dir } => instance::install(&dir),
         Instance::Run(args) => manage(*args),
         Instance::Check(args) => check(args),
+        Instance::Backup(args) => back_up(*args),
     };
     outcome.map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
 }
 
 fn manage(args: Run) -> io::Result<()> {
-    let level = args.log_level.parse::<Level>().map_err(io::Error::other)?;
-    logging::start(&level, Format::automatic()).map_err(io::Error::other)?;
-    let (image, config) = args.common.split()?;
+    args.control.start_logging()?;
     let settings = Settings {
-        image,
-        config,
         server_id: args.server_id,
         port: args.mysql_port,
         pod_ip: args.pod_ip,
-        volume: std::path::absolute(args.volume)?,
         server_tls: std::path::absolute(args.server_tls)?,
-        manager_tls: args.manager_tls,
-        control_address: args.control_address,
         readiness_address: args.readiness_address,
+        ..args.common.settings(args.control)?
     };
     block_on(instance::run(settings))?
+}
+
+fn back_up(args: Backup) -> io::Result<()> {
+    args.control.start_logging()?;
+    let Backup { name, image, test, keep, rate_mib, .. } = args;
+    let order = Order { name, image, test, keep, rate_mib };
+    let mut result = block_on(Box::pin(backup::run(args.common.settings(args.control)?, &order)))??;
+    // Escaping can double the length of each message.
+    for message in
+        result.backup.as_mut().err().into_iter().chain(result.test.iter_mut().filter_map(|it| it.as_mut().err()))
+    {
+        message.truncate(message.floor_char_boundary(RESULT_MAX / 5));
+    }
+    write_result(&args.result_file, &serde_json::to_string(&result)?)?;
+    result.backup.map(drop).map_err(io::Error::other)
+}
+
+fn write_result(path: &Path, text: &str) -> io::Result<()> {
+    fs::write(path, text).map_err(|error| io::Error::other(format!("failed to write {}: {error}", path.display())))
 }
 
 fn check(args: Check) -> io::Result<()> {
@@ -149,8 +227,7 @@ fn check(args: Check) -> io::Result<()> {
     let result = block_on(image.check(&config))?;
     let text = termination_message(result.map_or_else(CheckResult::Failed, |it| CheckResult::Passed(it.to_string())))?;
     super::print_line(&text);
-    let failed = |error| io::Error::other(format!("failed to write {}: {error}", args.result_file.display()));
-    fs::write(&args.result_file, text).map_err(failed)
+    write_result(&args.result_file, &text)
 }
 
 /// Serializes a result, and shortens its message until the JSON fits. Kubernetes would cut the JSON itself.
@@ -166,7 +243,7 @@ fn termination_message(mut result: CheckResult) -> io::Result<String> {
     }
 }
 
-fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
+pub(super) fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build()?;
     let result = runtime.block_on(work);

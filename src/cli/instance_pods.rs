@@ -1,4 +1,4 @@
-//! The operator's flags that configure the pods of `spec.instances`.
+//! The operator's flags that configure the pods of `spec.instances` and `spec.backup`.
 
 use super::job::own_uid;
 use crate::{k8s::jobs::options::OPENSHIFT_UID_MIN, operator::InstanceSettings};
@@ -9,20 +9,31 @@ pub(super) struct InstancePods {
     /// servers and refuses spec.instances.
     #[arg(long, env = "BATON_INSTANCE_IMAGE")]
     instance_image: Option<String>,
-    /// Pull policy of that image: Always, IfNotPresent or Never. If unset, the Kubernetes default applies.
+    /// This operator's own image, for the archivers and backup Jobs. If unset, the operator makes no backups.
+    #[arg(long, env = "BATON_BACKUP_IMAGE")]
+    backup_image: Option<String>,
+    /// Pull policy of these images: Always, IfNotPresent or Never. If unset, the Kubernetes default applies.
     #[arg(long, env = "BATON_INSTANCE_PULL_POLICY")]
     instance_pull_policy: Option<String>,
-    /// Comma-separated image pull Secrets for MySQL pods.
+    /// Comma-separated image pull Secrets for MySQL pods, archivers and backup Jobs.
     #[arg(long, env = "BATON_INSTANCE_PULL_SECRETS", value_delimiter = ',')]
     instance_pull_secrets: Vec<String>,
 }
 
 impl InstancePods {
-    pub(super) fn settings(self) -> Option<InstanceSettings> {
+    pub(super) fn for_instances(&self) -> Option<InstanceSettings> {
+        self.settings(self.instance_image.clone())
+    }
+
+    pub(super) fn for_backups(&self) -> Option<InstanceSettings> {
+        self.settings(self.backup_image.clone())
+    }
+
+    fn settings(&self, image: Option<String>) -> Option<InstanceSettings> {
         Some(InstanceSettings {
-            image: self.instance_image.filter(|image| !image.is_empty())?,
-            pull_policy: self.instance_pull_policy.filter(|policy| !policy.is_empty()),
-            pull_secrets: self.instance_pull_secrets.into_iter().filter(|name| !name.is_empty()).collect(),
+            image: image.filter(|image| !image.is_empty())?,
+            pull_policy: self.instance_pull_policy.clone().filter(|policy| !policy.is_empty()),
+            pull_secrets: self.instance_pull_secrets.iter().filter(|name| !name.is_empty()).cloned().collect(),
             platform_user: own_uid().is_some_and(|uid| uid >= OPENSHIFT_UID_MIN),
         })
     }

@@ -1,6 +1,6 @@
-//! `baton job`: the commands that failover and export Jobs run, and the operator's flags that configure Job pods.
+//! `baton job`: the commands that failover Jobs, export Jobs and the archiver run, and the operator's flags that configure Job pods.
 
-use std::process::ExitCode;
+use std::{io, path::PathBuf, process::ExitCode};
 
 use clap::Subcommand;
 
@@ -8,10 +8,14 @@ use super::{
     LeaseTier, LogFormat,
     export::{self, Export},
     fail,
+    instance::{Control, block_on},
 };
 use crate::{
     core::failover::recovery::Phase,
-    jobs::failover::{self, JobError, JobOutcome, Settings},
+    jobs::{
+        archive,
+        failover::{self, JobError, JobOutcome, Settings},
+    },
     k8s::jobs::{
         options::{Metadata, PodOptions, PodSecurityContext, ResourceRequirements, parse},
         pod::Setup,
@@ -37,6 +41,20 @@ pub(super) enum Job {
     ///
     /// Set the MySQL account in BATON_USERNAME and BATON_PASSWORD.
     Export(Box<Export>),
+    /// Copy a cluster's binary log to its backup repository. The operator sends the servers and the repository.
+    Archive(Archive),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Archive {
+    /// Directory in which a segment is collected. It needs room for the largest transaction.
+    #[arg(long, env = "BATON_SPOOL_DIR", default_value = "/var/spool/baton")]
+    spool_dir: PathBuf,
+    /// File in which to save the repository's settings and secrets for `baton repository`.
+    #[arg(long, env = "BATON_REPOSITORY_FILE")]
+    repository_file: Option<PathBuf>,
+    #[command(flatten)]
+    control: Control,
 }
 
 #[derive(Debug, clap::Args)]
@@ -138,7 +156,16 @@ pub(super) fn run(job: Job) -> ExitCode {
     match job {
         Job::Failover(failover) => run_failover(failover),
         Job::Export(export) => export::run(*export),
+        Job::Archive(args) => {
+            run_archiver(args).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
+        }
     }
+}
+
+fn run_archiver(Archive { spool_dir, repository_file, control }: Archive) -> io::Result<()> {
+    control.start_logging()?;
+    let (address, tls) = (control.control_address, control.manager_tls);
+    block_on(archive::run(archive::Settings { address, tls, spool: spool_dir, repository_file }))?
 }
 
 fn run_failover(failover: Failover) -> ExitCode {

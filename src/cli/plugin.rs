@@ -18,8 +18,8 @@ use jiff::Timestamp;
 use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
-    Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, doctor, explain, failover, history, logs,
-    maintenance, pause, report, rollout, simulate, sql, status, switchover, topology,
+    Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, backup, doctor, explain, failover, history,
+    logs, maintenance, pause, report, restore, rollout, simulate, sql, status, switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -89,11 +89,12 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Doctor { cluster, print } => doctor::run(session, cluster.as_deref(), print.output()).await,
         Command::Switchover(args) => switchover::run(session, &args.into()).await,
         Command::Failover(args) => failover::run(session, &args.into()).await,
-        Command::Sql(args) => {
-            // `exec` replaces this process, and returns only if that fails.
-            let error = sql::kubectl(&session.access, target, &args.into()).await?.exec();
-            Err(PluginError::Usage(format!("failed to run kubectl: {error}; install it in a directory of PATH")))
-        }
+        Command::Sql(args) => Err(exec(sql::kubectl(&session.access, target, &args.into()).await?)),
+        Command::Backup(args) => backup::run(session, &args.into()).await,
+        Command::Restore(args) => restore::run(session, &args.into()).await,
+        Command::FindDrop(args) => Err(exec(
+            backup::find_drop(&session.access, target, &args.cluster, (args.name.as_deref(), args.limit)).await?,
+        )),
         Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
         Command::Restart(args) => {
             let wait = (!args.no_wait).then(|| args.rollout.timeout());
@@ -109,6 +110,11 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Report(args) => report::run(session, &args.into()).await,
         Command::Completion { .. } => Ok(CommandOutcome::Done),
     }
+}
+
+/// Replaces this process with kubectl, and returns only if that fails.
+fn exec(mut kubectl: std::process::Command) -> PluginError {
+    PluginError::Usage(format!("failed to run kubectl: {}; install it in a directory of PATH", kubectl.exec()))
 }
 
 fn terminal() -> Terminal {

@@ -9,14 +9,16 @@
 
 mod accounts;
 mod binary_logs;
-mod certificates;
-mod engine_view;
+pub(super) mod certificates;
+pub(super) mod containers;
+pub(super) mod engine_view;
 pub(crate) mod manager;
 pub(crate) mod members;
 mod objects;
-mod observe;
+pub(super) mod observe;
 mod pod;
 mod reconcile;
+mod restore;
 mod secrets;
 mod spec;
 mod state;
@@ -198,7 +200,7 @@ fn error_policy(object: Arc<Queued>, error: &JoinError, _: Arc<Mutex<Controllers
 
 /// Returns ten hexadecimal digits that identify a value. The result must not change between versions of Baton, or an
 /// upgrade of the operator would restart the servers.
-fn digest(value: &serde_json::Value) -> String {
+pub(super) fn digest(value: &serde_json::Value) -> String {
     let mut value = value.clone();
     value.sort_all_objects();
     data_encoding::HEXLOWER.encode(&Sha256::digest(value.to_string())[..5])

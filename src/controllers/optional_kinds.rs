@@ -54,7 +54,7 @@ async fn wait_until_listable<K: Trim>(api: Api<K>) {
             Err(error) if error.is_forbidden() || error.is_not_found() => {
                 if !std::mem::replace(&mut logged, true) {
                     let kind = K::kind(&());
-                    tracing::warn!(%kind, %error, "failed to list users or databases; install the CRD and grant the permission");
+                    tracing::warn!(%kind, %error, "failed to list a kind; install the CRD and grant the permission");
                 }
             }
             _ => return,
@@ -74,7 +74,7 @@ fn watch_while_allowed<K: Trim>(api: Api<K>) -> BoxStream<'static, Event<K>> {
             // An expired resource version is routine. The watch lists again.
             Err(error) if failing || code(error) == Some(410) => {}
             Err(error) => {
-                tracing::warn!(kind = %K::kind(&()), %error, "failed to watch users or databases; retrying");
+                tracing::warn!(kind = %K::kind(&()), %error, "failed to watch a kind; retrying");
                 failing = true;
             }
         }

@@ -17,7 +17,6 @@ mod secret;
 mod sql;
 mod stored;
 mod user;
-mod watches;
 
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
@@ -38,11 +37,8 @@ use kube::{
 };
 use tokio::{sync::watch, task::JoinError};
 
-use self::{
-    reconcile::{Context, Managed},
-    watches::Events,
-};
-use super::{cluster::mysql_cluster::Known, shared::Shared, tasks::spawn};
+use self::reconcile::{Context, Managed};
+use super::{cluster::mysql_cluster::Known, optional_kinds::Events, shared::Shared, tasks::spawn};
 use crate::api::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE};
 
 /// Time between two checks of an object that is ready or stalled.

@@ -6,6 +6,7 @@
 
 mod actions;
 mod audit;
+mod backups;
 mod cluster;
 mod files;
 mod form;

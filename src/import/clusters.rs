@@ -99,6 +99,8 @@ pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
         discovery: <_>::default(),
         credentials: Credentials { secret_name },
         instances: None,
+        backup: None,
+        restore: None,
         tls: <_>::default(),
         promotion: <_>::default(),
         queries: None,

@@ -22,7 +22,7 @@ use crate::{
     mysql::{
         binlog::{self, ExportError, Exported},
         error::SessionError,
-        options::{Account, Options, Queries, Tls},
+        options::{Account, Options, Tls},
     },
 };
 
@@ -176,18 +176,7 @@ async fn write(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, E
     let (path, partial) = paths(order, "binlog");
     let file = File::create(&partial).map_err(at(&partial))?;
     let mut out = BufWriter::new(file);
-    let options = Options {
-        operator: order.account.clone(),
-        operator_before: None,
-        replication: None,
-        tls: order.tls.clone(),
-        queries: Queries::default(),
-        read_replica_hosts: false,
-        networks: Default::default(),
-        keeps_semi_sync: false,
-        heartbeat_ms: 1000,
-        connect_ms: 10_000,
-    };
+    let options = Options::for_account(order.account.clone(), order.tls.clone());
     let exported = binlog::export(source, &options, &order.extra, |bytes| out.write_all(bytes)).await;
     let exported = exported.map_err(|error| match error {
         ExportError::Session(error) => ExportJobError::Server(order.server.clone(), error),

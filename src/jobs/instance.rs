@@ -5,25 +5,29 @@
 //! never chooses a source.
 //!
 //! [`run`] shows the order: `image` checks the image, `provision` fills an empty volume, `supervise` runs the server,
-//! and `shutdown` stops it. `api` handles the requests meanwhile.
+//! and `shutdown` stops it. `api` handles the requests meanwhile. `backup` is a program of its own that uses the same
+//! parts.
 
 mod accounts;
 mod api;
+pub(crate) mod backup;
 mod certificates;
 mod clone;
 mod configure;
 mod donor;
 mod export;
-mod files;
+pub(super) mod files;
 mod image;
 mod install;
-mod listener;
 mod manager;
+mod offline;
 mod options;
 mod process;
 mod provision;
 mod purge;
 mod relay;
+mod replay;
+mod restore;
 mod scratch;
 mod server_log;
 mod shutdown;
@@ -48,6 +52,7 @@ use tokio::{
 
 use self::{files::Volume, manager::Manager, process::Mysqld};
 pub(crate) use self::{image::Image, install::install};
+use super::listener;
 use crate::core::instances::settings::Config;
 
 /// Delay before a failed check of the image is repeated.

@@ -1,4 +1,4 @@
-//! The HTTP server of both ports, with limits on the number and the duration of connections. The control port requires
+//! The HTTP server of the pods that the operator controls, with limits on the number and the duration of connections. The control port requires
 //! a client certificate.
 
 use std::{
@@ -31,7 +31,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::files;
+use super::instance::files;
 
 /// Maximum number of concurrent connections on each port.
 const CONNECTIONS: usize = 64;

@@ -7,8 +7,8 @@
 mod kinds;
 mod list;
 mod metadata;
+mod optional;
 mod parse;
-mod users;
 
 use std::{borrow::Cow, fmt::Debug};
 

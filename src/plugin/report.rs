@@ -25,7 +25,10 @@ use super::{
     table::table,
 };
 use crate::{
-    api::{MysqlCluster, MysqlDatabase, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, MysqlUser},
+    api::{
+        MysqlBackup, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover,
+        MysqlUser,
+    },
     core::report::printable,
     render::{instances, pods::PodNames},
 };
@@ -100,6 +103,8 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     users.retain(|one| one.spec.cluster_name == *name);
     let mut databases: Vec<MysqlDatabase> = reader.all().await.unwrap_or_default();
     databases.retain(|one| one.spec.cluster_name == *name);
+    let mut backups: Vec<MysqlBackup> = reader.all().await.unwrap_or_default();
+    backups.retain(|one| one.spec.cluster_name == *name);
     let mut names: Vec<_> = records.iter().map(MysqlFailover::name_any).collect();
     names.extend(switchovers.iter().map(ResourceExt::name_any).chain([name.clone()]));
     names.extend(instances::all(&cluster).iter().map(|instance| instance.name.clone()));
@@ -111,6 +116,7 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     add(&mut resources, "registrations", &registrations)?;
     add(&mut resources, "users", &users)?;
     add(&mut resources, "databases", &databases)?;
+    add(&mut resources, "backups", &backups)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
     let missing = |error: PluginError| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;

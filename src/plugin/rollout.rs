@@ -29,6 +29,15 @@ use crate::{
 /// Prints each change of the rollout's progress, until the instances are up to date or a problem blocks them.
 pub(crate) async fn run(session: &mut Session, name: &str, timeout: Duration) -> Result<CommandOutcome, PluginError> {
     resolve::instances(&session.access.get(name).await?)?;
+    follow_until_done(session, name, Wait { wait: true, timeout: Some(timeout) }).await
+}
+
+/// Like [`run`], for a cluster that is known to have instances.
+pub(super) async fn follow_until_done(
+    session: &mut Session,
+    name: &str,
+    wait: Wait,
+) -> Result<CommandOutcome, PluginError> {
     let again = command(&session.access.namespace, &format!("rollout {name}"));
     let detach_hint = &format!("the rollout continues; follow it with {again}");
     let (access, now) = (session.access.clone(), session.terminal.now);
@@ -39,7 +48,6 @@ pub(crate) async fn run(session: &mut Session, name: &str, timeout: Duration) ->
         let line = changed.then(|| format!("{}  {line}", now().strftime("%H:%M:%SZ")));
         Ok(Progress { lines: line.into_iter().collect(), ended })
     };
-    let wait = Wait { wait: true, timeout: Some(timeout) };
     follow(session, FollowOptions { wait, to_stderr: false, detach_hint }, poll).await
 }
 

@@ -44,6 +44,16 @@ pub(crate) struct SqlArgs {
 pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) -> Result<Command, PluginError> {
     let cluster: MysqlCluster = access.get(&args.cluster).await?;
     let pod = &choose(&cluster, &args.server)?.name;
+    let mut kubectl = exec(access, target);
+    kubectl.arg("-i").args(args.terminal.then_some("-t"));
+    // The prefix keeps kubectl from reading a name from the status as a flag.
+    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
+    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).args(&args.mysql);
+    Ok(kubectl)
+}
+
+/// Starts a `kubectl exec` command with the plugin's connection flags.
+pub(super) fn exec(access: &Access, target: &Target) -> Command {
     let mut kubectl = Command::new("kubectl");
     if let Some(path) = &target.kubeconfig {
         kubectl.arg("--kubeconfig").arg(path);
@@ -51,11 +61,8 @@ pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) ->
     if let Some(context) = &target.context {
         kubectl.args(["--context", context]);
     }
-    kubectl.args(["--namespace", &access.namespace, "exec", "-i"]).args(args.terminal.then_some("-t"));
-    // The prefix keeps kubectl from reading a name from the status as a flag.
-    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
-    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).args(&args.mysql);
-    Ok(kubectl)
+    kubectl.args(["--namespace", &access.namespace, "exec"]);
+    kubectl
 }
 
 fn choose<'a>(cluster: &'a MysqlCluster, server: &Server) -> Result<&'a InstanceStatus, PluginError> {

@@ -1,5 +1,6 @@
 //! `kubectl baton status`: lists clusters, or shows one cluster in detail.
 
+mod backups;
 mod instances;
 
 use jiff::Timestamp;
@@ -156,6 +157,7 @@ fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, no
         servers(&status, pods),
         instances::list(cluster),
         instances::rollout(cluster, now),
+        backups::summary(cluster, now),
         problem_list(&status.analyses, pods, now),
         quarantined(&status.quarantined, pods),
         last(records, pods, now),

@@ -6,6 +6,7 @@
 
 pub mod analysis;
 pub mod api;
+pub mod backups;
 pub mod cluster;
 pub mod hook;
 pub mod instances;

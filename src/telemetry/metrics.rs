@@ -4,6 +4,7 @@
 //! and instances or constants from the code, and never addresses, messages or text from a server. The series of a
 //! cluster are removed when the cluster is deleted ([`Metrics::forget`]).
 
+mod backups;
 mod instances;
 mod per_cluster;
 
@@ -19,6 +20,7 @@ use crate::core::{
         observation::FailureKind,
     },
 };
+use backups::BackupMetrics;
 use instances::InstanceMetrics;
 use per_cluster::PerCluster;
 
@@ -123,6 +125,17 @@ pub struct Metrics {
     api_write: HistogramVec,
     traces_lost: IntCounter,
     pub(super) instances: InstanceMetrics,
+    pub(super) backups: BackupMetrics,
+}
+
+/// Registers the gauges whose values never change.
+fn register_constants(registry: &Registry, version: &str) -> Result<(), prometheus::Error> {
+    gauge(registry, "baton_build_info", "Always 1; the version is a label.", &["version"])?
+        .with_label_values(&[version])
+        .set(1);
+    let limit = IntGauge::new("baton_memory_limit_bytes", "Memory that this process may use; 0: no limit.")?;
+    registered(registry, limit)?.set(memory_limit());
+    Ok(())
 }
 
 impl Metrics {
@@ -193,13 +206,10 @@ impl Metrics {
                 IntCounter::new("baton_traces_lost_total", "Recovery traces that were not exported.")?,
             )?,
             instances: InstanceMetrics::new(add)?,
+            backups: BackupMetrics::new(add)?,
             registry: registry.clone(),
         };
-        gauge(&registry, "baton_build_info", "Always 1; the version is a label.", &["version"])?
-            .with_label_values(&[version])
-            .set(1);
-        let limit = IntGauge::new("baton_memory_limit_bytes", "Memory that this process may use; 0: no limit.")?;
-        registered(&registry, limit)?.set(memory_limit());
+        register_constants(&registry, version)?;
         Ok(metrics)
     }
 

@@ -113,6 +113,8 @@ impl Kubernetes {
         kubernetes.served("MysqlRegistration").await?;
         kubernetes.served("MysqlUser").await?;
         kubernetes.served("MysqlDatabase").await?;
+        kubernetes.served("MysqlBackup").await?;
+        kubernetes.served("MysqlBackupSchedule").await?;
         Ok(kubernetes)
     }
 

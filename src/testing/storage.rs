@@ -2,7 +2,7 @@
 
 use std::{
     fs, io,
-    net::TcpListener,
+    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -35,27 +35,35 @@ impl Storage {
     /// # Errors
     /// Fails if the program cannot be built or does not start.
     pub async fn start() -> Result<Self, FixtureError> {
+        Self::start_at(Ipv4Addr::LOCALHOST).await
+    }
+
+    /// Like [`Storage::start`], on another address of this network namespace.
+    ///
+    /// # Errors
+    /// Fails if the program cannot be built or does not start.
+    pub async fn start_at(ip: Ipv4Addr) -> Result<Self, FixtureError> {
         let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/s3/build.sh"), &[])?;
         let program = Path::new(program.trim()).join("versitygw");
         let folder = Folder::new()?;
         let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
         fs::create_dir(path("buckets"))?;
         fs::create_dir(path("metadata"))?;
-        certify(&path("key.pem"), &path("cert.pem"))?;
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        let listen = format!("127.0.0.1:{port}");
+        certify(ip, &path("key.pem"), &path("cert.pem"))?;
+        let port = TcpListener::bind((ip, 0))?.local_addr()?.port();
+        let listen = format!("{ip}:{port}");
         let (key, certificate, metadata, buckets) =
             (path("key.pem"), path("cert.pem"), path("metadata"), path("buckets"));
         let args = ["--port", &listen, "--access", KEY_ID, "--secret", KEY, "--cert", &certificate, "--key", &key];
         let backend = ["--quiet", "posix", "--sidecar", &metadata, &buckets];
         let args: Vec<_> = args.iter().chain(&backend).map(|arg| (*arg).to_owned()).collect();
         let process = Process::start(&program.to_string_lossy(), &args, Path::new(&path("log")))?;
-        let answers = async || Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
+        let answers = async || Ok(TcpStream::connect((ip, port)).await.is_ok());
         eventually("the S3 service accepts connections", Duration::from_secs(120), answers).await?;
         Ok(Self { port, folder, _process: process })
     }
 
-    /// Returns the port on 127.0.0.1.
+    /// Returns the port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
@@ -80,9 +88,11 @@ impl Storage {
     }
 }
 
-fn certify(key: &str, certificate: &str) -> io::Result<()> {
-    let request = "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=storage -addext subjectAltName=IP:127.0.0.1 \
-                   -addext basicConstraints=critical,CA:FALSE";
+fn certify(ip: Ipv4Addr, key: &str, certificate: &str) -> io::Result<()> {
+    let request = format!(
+        "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=storage -addext subjectAltName=IP:{ip} \
+         -addext basicConstraints=critical,CA:FALSE"
+    );
     let files = ["-keyout", key, "-out", certificate];
     run("openssl", &request.split_whitespace().chain(files).collect::<Vec<_>>()).map(drop)
 }

@@ -43,4 +43,5 @@ podLabels: { team: databases }
 podAnnotations: { example.org/note: text }
 env: [{ name: RUST_BACKTRACE, value: "1" }]
 instances: {enabled: true}
+backups: {enabled: true}
 users: {enabled: true}

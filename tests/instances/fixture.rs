@@ -175,7 +175,7 @@ impl Cluster {
         };
         let own = self.namespace.as_str();
         show(own, &["get", "mysqlcluster", "shop", "--output=yaml"]);
-        let kinds = "pods,pvc,services,mysqlfailovers,mysqlswitchovers,mysqlusers,mysqldatabases";
+        let kinds = "pods,pvc,services,mysqlfailovers,mysqlswitchovers,mysqlusers,mysqldatabases,mysqlbackups";
         show(own, &["get", kinds, "--output=wide"]);
         show(own, &["events"]);
         let logs = ["logs", "--prefix", "--ignore-errors", "--selector"];
@@ -197,6 +197,6 @@ impl Drop for Cluster {
             return self.diagnose();
         }
         self.case("delete the namespace");
-        run("kubectl", &["delete", "namespace", &self.namespace, "--wait=false"], "");
+        run("kubectl", &["delete", "namespace", &self.namespace, "--wait=false", "--ignore-not-found"], "");
     }
 }

@@ -6,6 +6,7 @@
 
 mod access;
 mod adoption;
+mod backups;
 mod bad_input;
 mod benchmark;
 mod crashes;

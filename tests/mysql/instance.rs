@@ -1,6 +1,6 @@
 //! Tests the instance manager as a process, with real servers. The tests take the part of the operator.
 
-mod pod;
+pub(crate) mod pod;
 
 use std::{fs, path::Path, process::Command, time::Instant};
 

@@ -5,6 +5,7 @@
 mod account;
 mod actions;
 mod admin;
+mod backup;
 mod checkup;
 mod clone;
 mod cluster_task;

@@ -941,3 +941,30 @@ groups:
         condition.
       runbook_url: docs/alerts.md#batoncertificateexpiring
       summary: "{{ $labels.cluster }}: The certificate of the instances expires in less than 7 days."
+  - alert: BatonBackupLate
+    expr: max by (cluster) (baton_backup_problem{reason!="RestoreTestFailed"}) > 0
+    for: 1h
+    labels:
+      severity: warning
+    annotations:
+      description: Read the BackedUp condition and the newest MysqlBackup.
+      runbook_url: docs/alerts.md#batonbackuplate
+      summary: "{{ $labels.cluster }}: The cluster has no backup, its last backup has failed, or a scheduled one is overdue."
+  - alert: BatonArchiveStalled
+    expr: max by (cluster) (baton_archive_problem) > 0
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      description: Read the Archiving condition, which names the cause.
+      runbook_url: docs/alerts.md#batonarchivestalled
+      summary: "{{ $labels.cluster }}: The newest transactions cannot be restored from the repository."
+  - alert: BatonRestoreTestFailed
+    expr: max by (cluster) (baton_backup_problem{reason="RestoreTestFailed"}) > 0
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      description: Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.
+      runbook_url: docs/alerts.md#batonrestoretestfailed
+      summary: "{{ $labels.cluster }}: The last restore test has failed, so a real restore may fail too."

@@ -38,6 +38,7 @@
 
 {{- /* "true" or empty. After `helm upgrade --reuse-values` from an older chart, these sections of the values are missing. */ -}}
 {{- define "baton.instancesEnabled" }}{{ if (.Values.instances).enabled }}true{{ end }}{{ end -}}
+{{- define "baton.backupsEnabled" }}{{ if (.Values.backups).enabled }}true{{ end }}{{ end -}}
 {{- define "baton.usersEnabled" }}{{ if (.Values.users).enabled }}true{{ end }}{{ end -}}
 
 {{- /* Rejects conflicting values when the chart is rendered, before anything is applied. */ -}}
@@ -54,6 +55,9 @@
 {{- end -}}
 {{- if include "baton.instancesEnabled" . -}}
 {{- fail "instances.enabled requires rbac.clusterWide=true, because its admission policy is cluster-scoped" -}}
+{{- end -}}
+{{- if include "baton.backupsEnabled" . -}}
+{{- fail "backups.enabled requires rbac.clusterWide=true, because its admission policy is cluster-scoped" -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.api -}}
@@ -232,6 +236,26 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, create, patch, delete]
+{{- end }}
+{{- if include "baton.backupsEnabled" . }}
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlbackups]
+  verbs: [get, list, watch, create, delete]
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlbackupschedules]
+  verbs: [list, watch]
+- apiGroups: [mysql.baton.dev]
+  resources: [mysqlbackups/status, mysqlbackupschedules/status]
+  verbs: [update]
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, create, patch, delete]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get, create, delete]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
 {{- end }}
 {{- if include "baton.usersEnabled" . }}
 - apiGroups: [mysql.baton.dev]

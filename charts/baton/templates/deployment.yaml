@@ -160,6 +160,12 @@ spec:
             {{- if include "baton.instancesEnabled" . }}
             - name: BATON_INSTANCE_IMAGE
               value: {{ include "baton.image" . | quote }}
+            {{- end }}
+            {{- if include "baton.backupsEnabled" . }}
+            - name: BATON_BACKUP_IMAGE
+              value: {{ include "baton.image" . | quote }}
+            {{- end }}
+            {{- if or (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .) }}
             - name: BATON_INSTANCE_PULL_POLICY
               value: {{ .Values.image.pullPolicy | quote }}
             - name: BATON_INSTANCE_PULL_SECRETS

@@ -45,6 +45,17 @@ spec:
                 operator: Exists
           {{- include "baton.namespaceSelector" $ | nindent 10 }}
     {{- end }}
+    {{- if include "baton.backupsEnabled" $ }}
+    # The archivers and the backup Jobs.
+    - ports:
+        - port: 33070
+      to:
+        - podSelector:
+            matchExpressions:
+              - key: mysql.baton.dev/component
+                operator: Exists
+          {{- include "baton.namespaceSelector" $ | nindent 10 }}
+    {{- end }}
   {{- end }}
 {{- if $.Values.jobs.enabled }}
 {{- range (include "baton.jobNamespaces" $ | fromJson).names }}

@@ -14,7 +14,7 @@ rules:
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
     verbs: [get, list, watch]
   - apiGroups: [mysql.baton.dev]
-    resources: [mysqldatabases, mysqlusers]
+    resources: [mysqlbackups, mysqlbackupschedules, mysqldatabases, mysqlusers]
     verbs: [get, list, watch]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters/scale]
@@ -31,6 +31,9 @@ metadata:
 rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters, mysqlfailovers, mysqlfleets, mysqloperations, mysqlregistrations, mysqlswitchovers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [mysql.baton.dev]
+    resources: [mysqlbackups, mysqlbackupschedules]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [mysql.baton.dev]
     resources: [mysqlclusters/scale]

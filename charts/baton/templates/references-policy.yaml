@@ -8,7 +8,7 @@ has a validation of its own, and any further ones need permission to get all obj
 {{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
 {{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
 {{- $slots := 12 }}
-{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled (include "baton.instancesEnabled" .)) }}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .)) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -66,13 +66,18 @@ spec:
     - name: newUse
       expression: >-
         variables.newSource || variables.newInstances ||
-        {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" }}
+        {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" "backup" }}
         variables.new.?{{ . }} != variables.old.?{{ . }} ||
         {{- end }}
         variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
     - name: export
       expression: >-
         variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})
+    # A new instance image would get the secrets of an unchanged repository too.
+    - name: repositories
+      expression: >-
+        ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null &&
+        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field])
     - name: hooks
       expression: >-
         {{ include "baton.celList" "variables.new.?hooks" }}.filter(h, !(h in {{ include "baton.celList" "variables.old.?hooks" }}))
@@ -95,6 +100,9 @@ spec:
           .filter(p, p.?proxysql.hasValue() && !(p in {{ include "baton.celList" "variables.old.?routing.?proxies" }}))
           .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
         (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        {{- range list "s3" "gcs" "azure" "encryption" }}
+        variables.repositories.map(r, r.?{{ . }}.?secretName.orValue('')) +
+        {{- end }}
         variables.hooks.map(h, h.?http.?secretName.orValue('')) +
         variables.hooks.map(h, h.?sql.?secretName.orValue('')) +
         variables.hooks.map(h, h.?dns.?rfc2136.?tsigSecretName.orValue(''))
@@ -104,6 +112,8 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
+        variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, (
           {{- range $resource, $kind := dict "secrets" "secret" "configmaps" "configMap" }}

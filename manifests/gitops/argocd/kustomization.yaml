@@ -11,6 +11,8 @@ generatorOptions:
 configMapGenerator:
   - name: argocd-cm
     files:
+      - resource.customizations.health.mysql.baton.dev_MysqlBackup=health.lua
+      - resource.customizations.health.mysql.baton.dev_MysqlBackupSchedule=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlCluster=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlDatabase=health.lua
       - resource.customizations.health.mysql.baton.dev_MysqlFailover=health.lua

@@ -29,6 +29,17 @@ rules:
 - apiGroups:
   - mysql.baton.dev
   resources:
+  - mysqlbackups
+  - mysqlbackupschedules
+  verbs:
+  - create
+  - update
+  - patch
+  - delete
+  - deletecollection
+- apiGroups:
+  - mysql.baton.dev
+  resources:
   - mysqlclusters/scale
   verbs:
   - update

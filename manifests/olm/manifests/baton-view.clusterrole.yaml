@@ -28,6 +28,8 @@ rules:
 - apiGroups:
   - mysql.baton.dev
   resources:
+  - mysqlbackups
+  - mysqlbackupschedules
   - mysqldatabases
   - mysqlusers
   verbs:

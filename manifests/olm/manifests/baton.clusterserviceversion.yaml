@@ -246,6 +246,20 @@ spec:
       kind: MysqlDatabase
       name: mysqldatabases.mysql.baton.dev
       version: v1alpha1
+    - description: >-
+        One backup of a MysqlCluster into the repository of its spec.backup. Deleting
+        this object cancels a running backup, and never deletes a finished one.
+      displayName: MysqlBackup
+      kind: MysqlBackup
+      name: mysqlbackups.mysql.baton.dev
+      version: v1alpha1
+    - description: >-
+        Creates MysqlBackups on a cron schedule. It runs one backup at a time, and
+        makes up for missed runs with a single one.
+      displayName: MysqlBackupSchedule
+      kind: MysqlBackupSchedule
+      name: mysqlbackupschedules.mysql.baton.dev
+      version: v1alpha1
   description: "Discovers the topology of MySQL replication clusters, notices a dead or hung primary, promotes the replica that has every acknowledged write, and routes clients to it. The servers stay yours: machines by address, or pods that others own."
   displayName: Baton
   icon:

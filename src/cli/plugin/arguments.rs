@@ -1,5 +1,6 @@
 //! Subcommands and arguments of `kubectl baton`.
 
+mod backups;
 mod instances;
 mod operator;
 
@@ -8,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::operator::Simulate;
 use self::{
+    backups::{Backup, FindDrop, Restore},
     instances::{Restart, Rollout, Sql},
     operator::{Logs, Report, Topology},
 };
@@ -55,6 +57,12 @@ pub(super) enum Command {
         /// Name of the MysqlCluster.
         cluster: String,
     },
+    /// Make a backup now, and print its progress.
+    Backup(Backup),
+    /// Create a new cluster from a cluster's backups, and print the progress.
+    Restore(Restore),
+    /// Find the archived transactions that dropped or truncated a table, newest first. Requires kubectl.
+    FindDrop(FindDrop),
     /// Suspend all automatic actions for a cluster, including failover.
     Pause(Pause),
     /// Resume automatic actions for a paused cluster.
@@ -120,7 +128,7 @@ fn lookback(duration: Duration) -> SignedDuration {
     SignedDuration::from_millis(i64::try_from(duration.as_ms()).unwrap_or(i64::MAX).min(3_600_000 * 24 * 365 * 100))
 }
 
-/// Wait flags of `switchover` and `failover`, which follow the progress by default.
+/// Wait flags of the commands that follow the progress by default.
 #[derive(Debug, Args)]
 pub(super) struct FollowFlags {
     /// Print the progress until the request has finished. This is the default.

@@ -14,7 +14,7 @@ use tokio::{
 use super::inputs::ClusterResources;
 use crate::{
     core::{
-        model::{id::ClusterKey, time::Mono},
+        model::{gtid::GtidSet, id::ClusterKey, time::Mono},
         report::status::ClusterView,
     },
     engine::cluster_state::{ClusterState, StateRequest},
@@ -42,6 +42,8 @@ pub(crate) struct ClusterRegistry {
     handles: Arc<Mutex<BTreeMap<ClusterKey, ClusterHandle>>>,
     /// Clusters that this process has rejected and does not manage, with their last known resources.
     pub(crate) refused: Arc<Mutex<BTreeMap<ClusterKey, ClusterResources>>>,
+    /// The transactions that the archive of each cluster no longer needs from its servers.
+    archived: Arc<Mutex<BTreeMap<ClusterKey, GtidSet>>>,
 }
 
 impl ClusterRegistry {
@@ -85,6 +87,18 @@ impl ClusterRegistry {
     pub(crate) fn resources(&self, key: &ClusterKey) -> ClusterResources {
         let managed = self.handle(key).map(|handle| handle.resources.borrow().clone());
         managed.or_else(|| self.refused(key)).unwrap_or_default()
+    }
+
+    /// Returns the transactions that a cluster's archiver has reported as archived. Empty if it has reported none.
+    pub(crate) fn archived(&self, key: &ClusterKey) -> GtidSet {
+        self.archived.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned().unwrap_or_default()
+    }
+
+    /// Stores the last report of a cluster's archiver. `None` removes it.
+    pub(crate) fn set_archived(&self, key: &ClusterKey, archived: Option<GtidSet>) {
+        let mut all = self.archived.lock().unwrap_or_else(PoisonError::into_inner);
+        all.remove(key);
+        all.extend(archived.map(|gtids| (key.clone(), gtids)));
     }
 
     /// Checks whether a failover or switchover is running in any cluster.

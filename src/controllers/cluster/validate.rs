@@ -32,6 +32,7 @@ use crate::{
         quarantine::export_job,
         routing::{external::ExternalRoutes, services::ServiceConfig},
     },
+    core::instances::protocol::{CloneRequest, Password},
     core::{
         maintain::rebuild::Rebuild,
         model::{
@@ -190,6 +191,22 @@ pub struct Connect {
 }
 
 impl Connect {
+    /// Returns the address and the login with which another pod connects to `server`.
+    pub(crate) fn login(&self, server: &ServerAddr) -> CloneRequest {
+        let verifies = matches!(self.tls_mode, wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity);
+        let (user, password) =
+            (self.account.user.as_str(), secrecy::ExposeSecret::expose_secret(&self.account.password));
+        CloneRequest {
+            donor: server.to_string(),
+            user: user.to_owned(),
+            password: Password(password.to_owned()),
+            require_tls: verifies || self.tls_mode == wire::TlsMode::Required,
+            ca: self.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
+            tls_name: self.tls_names.get(server).cloned(),
+            inherited: None,
+        }
+    }
+
     /// Returns `text` with the passwords of these accounts redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);

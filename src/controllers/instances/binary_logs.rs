@@ -15,10 +15,14 @@ pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
 }
 
 /// Returns the request that purges only what every server has executed, or `None` if some server was never probed.
-pub(super) fn purge(snapshot: &Snapshot, volume: Option<Volume>) -> Option<Purge> {
+/// `archived` is set for a cluster with an archive, whose transactions are kept until the volume is nearly full.
+pub(super) fn purge(snapshot: &Snapshot, volume: Option<Volume>, archived: Option<&GtidSet>) -> Option<Purge> {
     let servers = snapshot.servers.values().filter(|state| !state.is_binlog_reader());
     let sets: Option<Vec<GtidSet>> = servers.map(|state| Some(state.last.as_ref()?.executed.clone())).collect();
-    let common = sets?.into_iter().reduce(|common, set| common.subtract(&common.subtract(&set)))?;
+    let common = sets?
+        .into_iter()
+        .chain(archived.filter(|_| !is_urgent(volume)).cloned())
+        .reduce(|common, set| common.intersect(&set))?;
     Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { KEEP_S } })
 }
 
@@ -38,9 +42,15 @@ mod tests {
         cluster.fail("r2", FailureKind::Refused);
         let mut snapshot = cluster.look();
         let full = Some(Volume { total: 100, available: 5 });
-        assert_eq!(purge(&snapshot, full), Some(Purge { replicated: transactions(1, 3).to_string(), min_age_s: 0 }));
-        assert_eq!(purge(&snapshot, None).unwrap().min_age_s, KEEP_S);
+        assert_eq!(
+            purge(&snapshot, full, None),
+            Some(Purge { replicated: transactions(1, 3).to_string(), min_age_s: 0 })
+        );
+        assert_eq!(purge(&snapshot, None, None).unwrap().min_age_s, KEEP_S);
+        let archived = transactions(1, 2);
+        assert_eq!(purge(&snapshot, None, Some(&archived)).unwrap().replicated, archived.to_string());
+        assert_eq!(purge(&snapshot, full, Some(&archived)), purge(&snapshot, full, None));
         snapshot.adopt([&addr("new")]);
-        assert_eq!(purge(&snapshot, full), None);
+        assert_eq!(purge(&snapshot, full, None), None);
     }
 }

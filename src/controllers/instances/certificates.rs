@@ -3,7 +3,7 @@
 //! The pods always mount the Secret `NAME-server-tls`, into which a user's certificate is copied after it has been
 //! checked. A new CA is trusted before it is used, because the kubelets update mounted Secrets at different times.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use k8s_openapi::api::core::v1::Secret;
@@ -52,9 +52,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Managers, Failure> {
     let create = |content: &mut Content| {
         if content.data.is_empty() {
-            // The CA's key is discarded, so that no other certificate is ever accepted.
-            let ca = new_ca()?;
-            *content = issue(&ca, vec![TLS_NAME.to_owned()], CA_DAYS, true)?;
+            content.data = new_identity()?;
         }
         Ok(())
     };
@@ -65,6 +63,12 @@ pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Man
     let unusable =
         |error| Problem::new(Cause::InvalidCertificate, format!("Secret {name} is unusable ({error}); delete it"));
     Ok(Managers::new(ca, certificate, key).map_err(unusable)?)
+}
+
+/// Creates the content of a TLS Secret with which the operator and a pod authenticate each other. The CA's key is
+/// discarded, so that no other certificate is ever accepted.
+pub(crate) fn new_identity() -> Result<BTreeMap<String, String>, Error> {
+    Ok(issue(&new_ca()?, vec![TLS_NAME.to_owned()], CA_DAYS, true)?.data)
 }
 
 /// Brings the servers' certificate up to date, and returns the content of its Secret.

@@ -31,7 +31,7 @@ const FATAL_FROM_SOURCE: [u32; 2] = [1236, 13114];
 
 /// Recent GTID sets of the primary. `Seconds_Behind_Source` alone is 0 while a receiver is far behind.
 #[derive(Debug, Default)]
-pub(super) struct Marks(VecDeque<(Mono, GtidSet)>);
+pub(crate) struct Marks(VecDeque<(Mono, GtidSet)>);
 
 impl Marks {
     /// Notes the primary's current set, and returns an earlier one.
@@ -48,30 +48,30 @@ impl Marks {
 }
 
 /// The engine's state at one moment.
-pub(super) struct EngineView {
-    pub(super) state: Arc<ClusterState>,
+pub(crate) struct EngineView {
+    pub(crate) state: Arc<ClusterState>,
     mark: GtidSet,
 }
 
 impl EngineView {
-    pub(super) fn new(state: Arc<ClusterState>, marks: &mut Marks) -> Self {
+    pub(crate) fn new(state: Arc<ClusterState>, marks: &mut Marks) -> Self {
         let view = Self { state, mark: GtidSet::default() };
         Self { mark: view.primary().map(|(_, seen)| marks.advance(seen)).unwrap_or_default(), ..view }
     }
 
     /// Returns the primary, if it responds.
-    pub(super) fn primary(&self) -> Option<(&ServerAddr, &Observation)> {
+    pub(crate) fn primary(&self) -> Option<(&ServerAddr, &Observation)> {
         let addr = self.state.snapshot.primary.as_ref()?;
         Some((addr, self.state.snapshot.servers.get(addr)?.answering()?))
     }
 
-    pub(super) fn is_recovering(&self) -> bool {
+    pub(crate) fn is_recovering(&self) -> bool {
         self.state.history.unfinished.is_some()
             || self.state.view.as_ref().is_some_and(|view| view.recovering.is_some())
     }
 
     /// Returns the cluster as a whole. The servers in `terminating` are about to shut down.
-    pub(super) fn engine(&self, terminating: &BTreeSet<&ServerAddr>, quarantined: &[QuarantineStatus]) -> Engine {
+    pub(crate) fn engine(&self, terminating: &BTreeSet<&ServerAddr>, quarantined: &[QuarantineStatus]) -> Engine {
         let servers = self.state.snapshot.servers.iter().filter(|(addr, _)| !terminating.contains(addr));
         let responding: Vec<_> = servers.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
         let primary = self.primary().map(|(_, seen)| Primary {

@@ -1,4 +1,4 @@
-//! Client of the instance managers of one cluster.
+//! Client of the control port of instance managers, archivers and backup Jobs.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -32,7 +32,7 @@ pub(crate) struct Managers {
 }
 
 impl Managers {
-    pub(super) fn new(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, String> {
+    pub(crate) fn new(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, String> {
         let ca = Certificate::from_pem(ca).map_err(|error| error.to_string())?;
         let identity = Identity::from_pem(&[certificate, key].concat()).map_err(|error| error.to_string())?;
         Ok(Self { ca, identity })

@@ -141,7 +141,7 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 /// Returns why the scheduler or the kubelet cannot run a pod.
-fn pod_problem(pod: &Pod) -> Option<Problem> {
+pub(crate) fn pod_problem(pod: &Pod) -> Option<Problem> {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     if let Some(condition) = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False") {
         let message = condition.message.as_deref().unwrap_or("the pod cannot be scheduled");

@@ -1,43 +1,34 @@
 //! Builds the pod of an instance, and the pod that checks a revision. Performs no IO.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction,
-        LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm,
-        PodAntiAffinity, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SecurityContext,
-        Volume, WeightedPodAffinityTerm,
+        Affinity, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, LocalObjectReference,
+        ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity,
+        PodSecurityContext, PodSpec, PodTemplateSpec, Probe, Volume, WeightedPodAffinityTerm,
     },
-    apimachinery::pkg::{
-        api::resource::Quantity as KubernetesQuantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString,
-    },
+    apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
 use serde_json::json;
 
-use super::{InstanceSettings, members, objects, spec::Cluster};
+use super::{InstanceSettings, containers, members, objects, restore, spec::Cluster};
 use crate::{
     api::{
         LABEL_CLUSTER, LABEL_ON_DELETION,
-        mysql_cluster::instances::{Resources, names, status::RevisionStatus},
-        quantity::Quantity,
+        mysql_cluster::instances::{names, status::RevisionStatus},
     },
     core::instances::{
         cause::{Cause, Problem},
         protocol,
     },
-    k8s::jobs::pod::{mount, restricted_container_context, restricted_pod_context, secret_volume, text},
+    k8s::jobs::pod::{mount, secret_volume, text},
 };
 
 /// Annotation on a pod: the `podHash` of the revision that it was created from.
 pub(super) const ANNOTATION_POD_HASH: &str = "mysql.baton.dev/pod-hash";
 /// Label on a pod that checks a revision: the name of that revision.
 pub(super) const LABEL_CHECK: &str = "mysql.baton.dev/check";
-/// User and group of `mysql` in the official image.
-const USER: i64 = 999;
 /// Time for a switchover and a clean shutdown, in seconds.
 const GRACE_S: i64 = 300;
-const PROGRAM_FOLDER: &str = "/baton";
 
 /// The inputs of a pod.
 pub(super) struct PodBuilder<'a> {
@@ -82,6 +73,7 @@ impl<'a> PodBuilder<'a> {
             secret_volume("server-tls", &names::server_secret(cluster)),
             secret_volume("manager-tls", &names::manager_secret(cluster)),
         ]);
+        restore::add_access(self.cluster, &name, &mut spec);
         spec.hostname = Some(name);
         spec.subdomain = Some(names::instances_service(cluster));
         spec.restart_policy = Some("Always".to_owned());
@@ -97,7 +89,7 @@ impl<'a> PodBuilder<'a> {
         let labels = [(LABEL_CLUSTER, &self.cluster.key.name), (LABEL_CHECK, &self.revision.name)];
         metadata.labels = Some(labels.map(|(key, value)| (key.to_owned(), value.clone())).into());
         let mut mysql = self.mysql("check");
-        mysql.resources = Some(small_resources());
+        mysql.resources = Some(containers::small_resources());
         let mut spec = self.spec(mysql);
         spec.containers.truncate(1);
         spec.init_containers.get_or_insert_default().truncate(1);
@@ -123,32 +115,18 @@ impl<'a> PodBuilder<'a> {
         let mut spec = self.template_spec().cloned().unwrap_or_default();
         spec.containers.retain(|container| container.name != names::CONTAINER);
         spec.containers.insert(0, mysql);
-        spec.init_containers.get_or_insert_default().insert(0, self.installer());
-        let scratch = |name: &str| Volume {
-            name: name.to_owned(),
-            empty_dir: Some(EmptyDirVolumeSource::default()),
-            ..Volume::default()
-        };
-        spec.volumes.get_or_insert_default().extend(["baton", "run", "tmp"].map(scratch));
+        spec.init_containers
+            .get_or_insert_default()
+            .insert(0, containers::installer(self.settings, &self.revision.resources));
+        spec.volumes.get_or_insert_default().extend(containers::volumes());
         let secrets = self.settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
         spec.image_pull_secrets.get_or_insert_default().extend(secrets);
         spec.automount_service_account_token.get_or_insert(false);
         spec.enable_service_links.get_or_insert(false);
         // The API server fills in an empty security context in a PodTemplate.
         let given = spec.security_context.take().filter(|context| *context != PodSecurityContext::default());
-        spec.security_context = given.or_else(|| Some(self.security_context()));
+        spec.security_context = given.or_else(|| Some(containers::pod_context(self.settings)));
         spec
-    }
-
-    fn security_context(&self) -> PodSecurityContext {
-        let user = Some(USER).filter(|_| !self.settings.platform_user);
-        PodSecurityContext {
-            run_as_user: user,
-            run_as_group: user,
-            fs_group: user,
-            fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-            ..restricted_pod_context()
-        }
     }
 
     /// Prefers a zone and a node that no other instance runs in.
@@ -168,23 +146,6 @@ impl<'a> PodBuilder<'a> {
         }
     }
 
-    /// Builds the init container that copies the instance manager from the operator's image.
-    fn installer(&self) -> Container {
-        // With the limits of the main container, the pod keeps its QoS class and needs no additional quota.
-        let limited = !self.revision.resources.limits.is_empty();
-        Container {
-            name: "install-manager".to_owned(),
-            image: Some(self.settings.image.clone()),
-            image_pull_policy: self.settings.pull_policy.clone(),
-            args: Some(["instance", "install", PROGRAM_FOLDER].map(str::to_owned).into()),
-            resources: Some(if limited { resources(&self.revision.resources) } else { small_resources() }),
-            security_context: Some(container_context()),
-            volume_mounts: Some(vec![mount("baton", PROGRAM_FOLDER, true)]),
-            termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
-            ..Container::default()
-        }
-    }
-
     /// Builds the container that runs `baton instance COMMAND` in the MySQL image. It takes the pull policy, variables,
     /// mounts and security context of the template's container with the same name.
     fn mysql(&self, command: &str) -> Container {
@@ -193,17 +154,15 @@ impl<'a> PodBuilder<'a> {
             containers.into_iter().find(|container| container.name == names::CONTAINER).cloned().unwrap_or_default();
         // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
         let config = text("BATON_MYSQL_CONFIG", json!(self.revision.config).to_string().replace('$', "$$"));
-        let mounts =
-            [mount("baton", PROGRAM_FOLDER, false), mount("run", "/run/baton", true), mount("tmp", "/tmp", true)];
         Container {
             name: names::CONTAINER.to_owned(),
             image: Some(self.revision.image.clone()),
             image_pull_policy: given.image_pull_policy,
-            command: Some(manager_command().into_iter().chain(["instance", command]).map(str::to_owned).collect()),
+            command: Some(containers::command(command)),
             env: Some(given.env.into_iter().flatten().chain([config]).collect()),
             env_from: given.env_from,
-            volume_mounts: Some(given.volume_mounts.into_iter().flatten().chain(mounts).collect()),
-            security_context: given.security_context.or_else(|| Some(container_context())),
+            volume_mounts: Some(given.volume_mounts.into_iter().flatten().chain(containers::mounts()).collect()),
+            security_context: given.security_context.or_else(|| Some(containers::context())),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             ..Container::default()
         }
@@ -248,7 +207,7 @@ impl<'a> PodBuilder<'a> {
         Container {
             ports: Some(ports.map(port).into()),
             readiness_probe: Some(probe),
-            resources: Some(resources(&self.revision.resources)),
+            resources: Some(containers::resources(&self.revision.resources)),
             ..container
         }
     }
@@ -256,34 +215,6 @@ impl<'a> PodBuilder<'a> {
 
 pub(super) fn check_name(cluster: &Cluster, revision: &RevisionStatus) -> String {
     format!("{}-check-{}", cluster.key.name, &revision.name[..revision.name.len().min(8)])
-}
-
-/// Returns the command of the copied program. A dynamically linked one brings its own loader and libraries, because the
-/// MySQL image may have others.
-fn manager_command() -> Vec<&'static str> {
-    match cfg!(target_feature = "crt-static") {
-        true => vec!["/baton/baton"],
-        false => vec!["/baton/ld.so", "--library-path", "/baton/lib", "/baton/baton"],
-    }
-}
-
-fn container_context() -> SecurityContext {
-    SecurityContext { read_only_root_filesystem: Some(true), ..restricted_container_context() }
-}
-
-fn resources(given: &Resources) -> ResourceRequirements {
-    let convert = |all: &BTreeMap<String, Quantity>| {
-        Some(all.iter().map(|(name, amount)| (name.clone(), KubernetesQuantity(amount.0.clone()))).collect())
-    };
-    ResourceRequirements { requests: convert(&given.requests), limits: convert(&given.limits), claims: None }
-}
-
-/// Returns the resources of a short-lived container. It has limits, because a quota can require them.
-fn small_resources() -> ResourceRequirements {
-    let amounts = |cpu: &str, memory: &str| {
-        [("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())))
-    };
-    resources(&Resources { requests: amounts("50m", "64Mi").into(), limits: amounts("1", "512Mi").into() })
 }
 
 #[cfg(test)]

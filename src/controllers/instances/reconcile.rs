@@ -3,19 +3,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
-use kube::{
-    Api,
-    api::PostParams,
-    core::{ObjectMeta, TypeMeta},
-};
-use serde_json::json;
+use kube::{Api, core::ObjectMeta};
 use tokio::time::Instant;
 
 use super::{
     InstanceSettings,
     accounts::Generated,
     engine_view::{EngineView, Marks},
-    observe,
+    observe, restore,
     spec::Cluster,
     state::{self, Sources},
     status::{self, Rendering},
@@ -24,11 +19,8 @@ use super::{
     upkeep,
 };
 use crate::{
-    api::{FIELD_MANAGER, MysqlCluster, MysqlClusterStatus, mysql_cluster::instances::names},
-    controllers::{
-        failover::records::stored::{StoredCluster, clusters},
-        shared::Shared,
-    },
+    api::{MysqlCluster, MysqlClusterStatus, mysql_cluster::instances::names},
+    controllers::{failover::records::stored, shared::Shared},
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -219,6 +211,7 @@ impl InstanceController {
         let mut plan = plan(state);
         let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());
         plan.problem = first.or(plan.problem);
+        plan.progress = restore::progress(state).or(plan.progress);
         let accounts = support.accounts.as_ref().zip(upkeep::writable(state));
         if accounts.is_some_and(|(accounts, (_, report))| !accounts.is_settled(report)) {
             plan.progress.get_or_insert_with(|| "rotating passwords".to_owned());
@@ -297,13 +290,7 @@ impl InstanceController {
         if !self.shared.leads() {
             return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
         }
-        let types = Some(TypeMeta::resource::<MysqlCluster>());
-        let object = StoredCluster { types, metadata: metadata.clone(), spec: json!({}), status: Some(status.clone()) };
-        let api = clusters(&self.shared.low_priority_client, &self.key.namespace);
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        Box::pin(call("write the status of the MysqlCluster", api.replace_status(&self.key.name, &params, &object)))
-            .await?;
-        Ok(())
+        Ok(stored::replace_status(&self.shared.low_priority_client, metadata, status).await?)
     }
 
     /// Clears the status after `spec.instances` was removed. The CRD allows that only once the instances are told to stop.

@@ -5,14 +5,14 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::digest;
+use super::{containers, digest};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
         mysql_cluster::{
             DurabilityMode, Instances,
             instances::{
-                PrimaryUpdate, Resources, names,
+                PrimaryUpdate, names,
                 status::{RevisionStatus, RolloutStatus},
             },
         },
@@ -97,7 +97,7 @@ impl Cluster {
 
     /// Returns the revision that the spec describes.
     pub(super) fn target(&self, template: Option<&PodTemplateSpec>) -> Result<RevisionStatus, Problem> {
-        let resources = self.spec.resources.clone().unwrap_or_else(default_resources);
+        let resources = self.spec.resources.clone().unwrap_or_else(containers::default_resources);
         let memory = resources.limits.get("memory").or_else(|| resources.requests.get("memory"));
         let options: Result<Vec<_>, _> = self.spec.config.iter().map(|(name, value)| option(name, value)).collect();
         let config = settings::validate(options?, memory.and_then(Quantity::amount))?;
@@ -166,12 +166,6 @@ impl Cluster {
         };
         Err(Problem::new(Cause::InvalidSpec, message))
     }
-}
-
-fn default_resources() -> Resources {
-    let requests =
-        [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
-    Resources { requests: requests.into(), ..Resources::default() }
 }
 
 /// Converts an option's YAML value to text. YAML reads `ON` and `OFF` as booleans.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
-use super::{members, observe::Observed, spec::Cluster};
+use super::{members, observe::Observed, restore, spec::Cluster};
 use crate::{
     api::{
         LABEL_CLUSTER, MysqlClusterStatus,
@@ -77,7 +77,10 @@ impl Rendering<'_> {
             revisions: self.revisions(&instances),
             retained_claims: retained.collect(),
         };
-        with_rollout(cluster, instances, rollout, self.now)
+        MysqlClusterStatus {
+            restore: restore::status(cluster, self.state),
+            ..with_rollout(cluster, instances, rollout, self.now)
+        }
     }
 
     /// Returns the revisions that are in use, with the spec's revision last.
@@ -125,6 +128,7 @@ fn activity(instance: &Instance, stopped: bool) -> &'static str {
     let Some(pod) = &instance.pod else { return if stopped { "Stopped" } else { "Pending" } };
     match instance.report.as_ref().map(|report| report.phase) {
         _ if pod.deleting => "Stopping",
+        _ if instance.report.as_ref().is_some_and(|report| report.restoring.is_some()) => "Restoring",
         Some(Phase::Preparing | Phase::Waiting | Phase::Bootstrapping) => "Initializing",
         Some(Phase::Cloning) => "Cloning",
         Some(Phase::Starting) => "Starting",

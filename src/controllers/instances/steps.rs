@@ -8,7 +8,6 @@ use kube::{
     api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions},
     core::NamespaceResourceScope,
 };
-use secrecy::ExposeSecret;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
@@ -19,20 +18,18 @@ use super::{
     objects,
     observe::{Found, Observed},
     pod::PodBuilder,
+    restore,
     spec::Cluster,
     switchover,
 };
 use crate::{
-    api::{
-        mysql_cluster::{TlsMode, instances::status::RevisionStatus},
-        quantity::Quantity,
-    },
+    api::{mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
     controllers::{cluster::inputs::ClusterResources, shared::Shared},
     core::{
         instances::{
             cause::{Cause, Problem},
             plan::{Step, size_for_new_claim},
-            protocol::{self, Accounts, CloneRequest, Password, Report},
+            protocol::{self, Accounts, CloneRequest, Report},
             state::{Instance, State},
         },
         model::id::ServerAddr,
@@ -108,12 +105,7 @@ impl Executor<'_> {
                 self.create("create a pod", &self.builder(self.revision(*number))?.instance(*number)).await?
             }
             Step::DeletePod(number, _) => self.delete::<Pod, _>(self.observed.pods.get(number)).await?,
-            Step::Bootstrap(number) => {
-                let accounts =
-                    self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
-                self.send(*number, protocol::BOOTSTRAP, &Accounts { ensure: accounts.wanted(), drop: Vec::new() })
-                    .await?;
-            }
+            Step::Bootstrap(number) => self.bootstrap(*number).await?,
             Step::Clone(number, donor) => self.send(*number, protocol::CLONE, &self.clone_request(donor)?).await?,
             Step::Configure(number) => {
                 self.send(*number, protocol::CONFIGURE, &required(self.revision(*number))?.config).await?
@@ -150,6 +142,18 @@ impl Executor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Creates the first server, from the repository if the spec names one.
+    async fn bootstrap(&self, number: u32) -> Result<(), Failure> {
+        let generated = self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
+        let accounts = Accounts { ensure: generated.wanted(), drop: Vec::new() };
+        match &self.cluster.object.spec.restore {
+            Some(spec) => {
+                self.send(number, protocol::RESTORE, &restore::request(&self.api(), spec, accounts).await?).await
+            }
+            None => self.send(number, protocol::BOOTSTRAP, &accounts).await,
+        }
     }
 
     /// Sends a request to the manager of an instance.
@@ -232,26 +236,18 @@ impl Executor<'_> {
         let desired = self.resources.desired.as_ref();
         let connect =
             &desired.ok_or_else(|| Failure::Transient("the cluster's accounts are not known".to_owned()))?.connect;
-        let verifies = matches!(connect.tls_mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
         let at_donor =
             |instance: &&Instance| instance.pod.as_ref().is_some_and(|pod| pod.address.as_ref() == Some(donor));
         let instance = self.state.instances.iter().find(at_donor);
         let unknown = || Failure::Transient(format!("the manager of the donor {donor} does not respond"));
         let inherited =
             instance.map(|it| it.report.as_ref().map(|report| report.inherited.clone()).ok_or_else(unknown));
-        let tls_name = connect.tls_names.get(donor).cloned();
+        let mut request = CloneRequest { inherited: inherited.transpose()?, ..connect.login(donor) };
         // `CLONE INSTANCE` does not accept IPv6 addresses.
-        let by_name =
-            tls_name.as_ref().filter(|_| donor.host().contains(':')).map(|name| format!("{name}:{}", donor.port()));
-        Ok(CloneRequest {
-            donor: by_name.unwrap_or_else(|| donor.to_string()),
-            user: connect.account.user.clone(),
-            password: Password(connect.account.password.expose_secret().to_owned()),
-            require_tls: verifies || connect.tls_mode == TlsMode::Required,
-            ca: connect.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
-            tls_name,
-            inherited: inherited.transpose()?,
-        })
+        if let Some(name) = request.tls_name.as_ref().filter(|_| donor.host().contains(':')) {
+            request.donor = format!("{name}:{}", donor.port());
+        }
+        Ok(request)
     }
 
     /// Logs a completed step, and publishes it as an Event.
@@ -269,6 +265,9 @@ impl Executor<'_> {
             }
             Step::CreatePod(number) => (number, "PodCreated", "created the pod".to_owned()),
             Step::DeletePod(number, reason) => (number, "PodDeleted", format!("deleted the pod, because {reason}")),
+            Step::Bootstrap(number) if self.cluster.object.spec.restore.is_some() => {
+                (number, "Restoring", "restoring the cluster's first server from the repository".to_owned())
+            }
             Step::Bootstrap(number) => (number, "Bootstrapping", "creating the cluster's first server".to_owned()),
             Step::Clone(number, donor) => (number, "Cloning", format!("cloning the data of {donor}")),
             Step::Configure(number) => (number, "Configured", "applied the changed options".to_owned()),

@@ -74,8 +74,10 @@ pub(super) async fn purge(executor: &Executor<'_>, view: &EngineView, purged_at:
         return Ok(());
     }
     *purged_at = Instant::now();
+    let cluster = executor.cluster;
+    let archived = cluster.object.spec.backup.as_ref().map(|_| executor.shared.registry.archived(&cluster.key));
     for instance in instances.iter().filter(|instance| instance.is(Phase::Running)) {
-        if let Some(request) = binary_logs::purge(&view.state.snapshot, volume(instance)) {
+        if let Some(request) = binary_logs::purge(&view.state.snapshot, volume(instance), archived.as_ref()) {
             executor.send(instance.number, protocol::PURGE, &request).await?;
         }
     }

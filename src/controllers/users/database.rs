@@ -10,8 +10,8 @@ use super::{
     reconcile::{Managed, Peer},
     sql::{Needs, Statement, check_name, identifier, is_system_schema},
     stored::Stored,
-    watches::{self, Events},
 };
+use crate::controllers::optional_kinds::{self, Events};
 use crate::{
     api::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
     mysql::dialect::quote,
@@ -19,7 +19,7 @@ use crate::{
 
 impl Managed for MysqlDatabase {
     fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
-        watches::start(client, namespaces)
+        optional_kinds::start(client, namespaces)
     }
 
     fn cluster_name(&self) -> &str {

@@ -13,9 +13,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::{RECHECK, primary::Primary, problem::Problem, stored::Stored, watches::Events};
+use super::{RECHECK, primary::Primary, problem::Problem, stored::Stored};
 use crate::{
     api::{MysqlCluster, mysql_user::Origin},
+    controllers::optional_kinds::Events,
     controllers::{cluster::mysql_cluster::Known, shared::Shared},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},

@@ -16,16 +16,16 @@ use super::{
     secret::{self, Endpoint},
     sql::{Statement, account_name},
     stored::Stored,
-    watches::{self, Events},
 };
 use crate::api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin};
+use crate::controllers::optional_kinds::{self, Events};
 
 /// Keeps `GRANT` from creating an account without a password on MySQL 5.7, if the account was dropped meanwhile.
 const NO_AUTO_CREATE_USER: &str = "SET SESSION sql_mode = CONCAT(@@session.sql_mode, ',NO_AUTO_CREATE_USER')";
 
 impl Managed for MysqlUser {
     fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
-        watches::start(client, namespaces)
+        optional_kinds::start(client, namespaces)
     }
 
     fn cluster_name(&self) -> &str {

@@ -5,7 +5,7 @@ use askama::Template;
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, PageData, Part, audit, instances,
+    Cluster, Page, PageData, Part, audit, backups, instances,
     operations::{Offer, offers},
     state::{Level, State, running_recovery},
     text::{self, Numbers, to_html},
@@ -180,6 +180,7 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
         instances::part(&found.object, now),
         if active { Part::new("failover", &failover(found, pods, now)) } else { Part::hidden("failover") },
         if active { Part::new("servers", &servers(found, status, pods)) } else { Part::hidden("servers") },
+        backups::part(&found.object, now),
         Part::new("past", &past),
         audit::changes(found),
         Part::new("conditions", &conditions(status, pods, now)),

@@ -4,26 +4,23 @@
 //! back and verified, because some object stores reject S3 checksums and others ignore them, and a rebuild may discard
 //! the only other copy of the transactions.
 
-use std::{error::Error as _, fs, path::Path, time::Duration};
+use std::{fs, path::Path, sync::Arc};
 
-use object_store::{
-    Certificate, ClientOptions, Error, MultipartUpload, ObjectStoreExt,
-    aws::{AmazonS3, AmazonS3Builder},
-    path::Path as Key,
-};
-use rustls::crypto::ring;
+use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig, path::Path as Key};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use tokio::{fs::File, io::AsyncReadExt};
 
 use super::{ExportJobError, ExportRequest, Manifest, at, hex};
-use crate::mysql::options::Pem;
+use crate::{
+    backup::store::{Location, short_message},
+    core::instances::protocol::Password,
+    mysql::options::Pem,
+};
 
 /// Size of the parts in which a file is uploaded and read back, in bytes. S3 allows 10,000 parts, which is more than
 /// can be sent within a Job's deadline.
 const PART_SIZE: u64 = 16 << 20;
-/// Timeout of one request, which transfers at most one part.
-const REQUEST: Duration = Duration::from_secs(120);
 /// Maximum size of a manifest in bytes. The GTID set that is passed to a Job is much smaller.
 const MANIFEST_MAX: u64 = 1 << 20;
 
@@ -64,64 +61,28 @@ impl Bucket {
     /// [`ExportJobError::Bucket`] if the settings or credentials are malformed.
     pub(super) fn open(&self) -> Result<Store<'_>, ExportJobError> {
         let bucket_error = |reason: String| ExportJobError::Bucket { place: format!("s3://{}", self.name), reason };
-        // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
-        drop(ring::default_provider().install_default());
-        let http = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-        let mut client = ClientOptions::new().with_timeout(REQUEST).with_allow_http(http);
-        if let Some(Pem(pem)) = &self.ca {
-            let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
-            if found.is_empty() {
-                return Err(bucket_error("key ca.crt of the bucket's Secret contains no PEM certificate".to_owned()));
-            }
-            client = found.into_iter().fold(client, ClientOptions::with_root_certificate);
-            client = client.with_no_system_certificates(true);
-        }
-        let secret = |name, value| credential(name, value).map_err(bucket_error);
-        let mut builder = AmazonS3Builder::new()
-            .with_client_options(client)
-            .with_bucket_name(&self.name)
-            .with_region(&self.region)
-            .with_access_key_id(secret("access-key-id", &self.key_id)?)
-            .with_secret_access_key(secret("secret-access-key", &self.key)?);
-        if let Some(endpoint) = &self.endpoint {
-            builder = builder.with_endpoint(endpoint);
-        }
-        if let Some(token) = &self.token {
-            builder = builder.with_token(secret("session-token", token)?);
-        }
-        let store = builder.build().map_err(|error| bucket_error(short_message(&error)))?;
+        let location = Location::S3 {
+            bucket: self.name.clone(),
+            endpoint: self.endpoint.clone(),
+            region: Some(self.region.clone()),
+        };
+        let exposed = |secret: &SecretString| secret.expose_secret().to_owned();
+        let values = [
+            ("access-key-id", Some(exposed(&self.key_id))),
+            ("secret-access-key", Some(exposed(&self.key))),
+            ("session-token", self.token.as_ref().map(exposed)),
+            ("ca.crt", self.ca.as_ref().map(|Pem(pem)| String::from_utf8_lossy(pem).into_owned())),
+        ];
+        let credentials =
+            values.into_iter().filter_map(|(key, value)| Some((key.to_owned(), Password(value?)))).collect();
+        let store = location.open(Some(&credentials), RetryConfig::default()).map_err(bucket_error)?;
         Ok(Store { store, bucket: self })
     }
 }
 
-/// Trims a credential, which often ends in a newline, and checks that it is printable ASCII. The value goes into a
-/// request header, and `object_store` panics on an invalid header value.
-fn credential(name: &str, secret: &SecretString) -> Result<String, String> {
-    let text = secret.expose_secret().trim();
-    let usable = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
-    usable.then(|| text.to_owned()).ok_or_else(|| format!("key {name} of the bucket's Secret is empty, or contains whitespace or characters that are not printable ASCII"))
-}
-
-/// Returns a short error message. The library's own message repeats the whole response, including parts of the request
-/// signature.
-fn short_message(error: &Error) -> String {
-    let text = error.to_string();
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    if let Some(code) = element("Code") {
-        return format!("{code}: {}", element("Message").unwrap_or_default())
-            .replace("&#34;", "\"")
-            .replace("&quot;", "\"");
-    }
-    let mut cause = error.source();
-    while let Some(next) = cause.and_then(std::error::Error::source) {
-        cause = Some(next);
-    }
-    cause.map_or(text, ToString::to_string)
-}
-
 /// Client for one bucket.
 pub(super) struct Store<'a> {
-    store: AmazonS3,
+    store: Arc<dyn ObjectStore>,
     bucket: &'a Bucket,
 }
 
@@ -232,19 +193,5 @@ async fn send(
             return upload.complete().await.map(drop).map_err(bucket_error);
         }
         upload.put_part(part.into()).await.map_err(&bucket_error)?;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn credentials_are_trimmed_and_must_be_printable_ascii() {
-        let key = |text: &str| credential("session-token", &text.into());
-        assert_eq!(key(" IQoJb3JpZ2lu/+=\n").as_deref(), Ok("IQoJb3JpZ2lu/+="));
-        for text in ["", "\n", "one\ntwo", "one two", "schl\u{fc}ssel"] {
-            assert_eq!(key(text), Err("key session-token of the bucket's Secret is empty, or contains whitespace or characters that are not printable ASCII".to_owned()), "{text:?}");
-        }
     }
 }

@@ -25,9 +25,12 @@ use super::{
     sql::Sql,
     status::{self, Role},
 };
-use crate::core::{
-    instances::protocol::{self, Accounts, CloneRequest, ExportState, Phase, Purge, Report},
-    model::gtid::GtidSet,
+use crate::{
+    backup::protocol::RestoreRequest,
+    core::{
+        instances::protocol::{self, Accounts, CloneRequest, ExportState, Phase, Purge, Report},
+        model::gtid::GtidSet,
+    },
 };
 
 /// Maximum size of a request body, in bytes.
@@ -42,6 +45,7 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
     Router::new()
         .route(protocol::REPORT, get(report))
         .route(protocol::BOOTSTRAP, post(bootstrap))
+        .route(protocol::RESTORE, post(restore))
         .route(protocol::CLONE, post(clone))
         .route(protocol::CONFIGURE, post(configure))
         .route(protocol::ACCOUNTS, post(change_accounts))
@@ -68,6 +72,12 @@ async fn bootstrap(manager: Shared, body: Bytes) -> Reply {
     let request: Accounts = parse(&body)?;
     accounts::validate(&request).map_err(invalid)?;
     submit(manager, Order::Bootstrap(request)).await
+}
+
+async fn restore(manager: Shared, body: Bytes) -> Reply {
+    let request: RestoreRequest = parse(&body)?;
+    accounts::validate(&request.accounts).map_err(invalid)?;
+    submit(manager, Order::Restore(Box::new(request))).await
 }
 
 async fn clone(manager: Shared, body: Bytes) -> Reply {

@@ -34,9 +34,23 @@ const ER_CLONE_DISK_SPACE: u16 = 3868;
 const PROGRESS: &str =
     "SELECT SUM(DATA), SUM(ESTIMATE), SUM(STATE = 'Completed') FROM performance_schema.clone_progress";
 
+/// The settings in which the clone of a new instance and that of a backup differ.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Limits {
+    /// The field of the spec that sets the size of the volume.
+    pub(super) size_field: &'static str,
+    /// Maximum rate in MiB per second, or 0 for none.
+    pub(super) rate_mib: u64,
+}
+
 /// Runs a clone, and returns the options that the copy inherits. After a failure, the scratch server is either idle or
 /// dead, so the partial copy can be deleted.
-pub(super) async fn run(manager: &Manager, scratch: &mut Scratch, request: &CloneRequest) -> Result<Config, Problem> {
+pub(super) async fn run(
+    manager: &Manager,
+    scratch: &mut Scratch,
+    request: &CloneRequest,
+    limits: Limits,
+) -> Result<Config, Problem> {
     let failed = |why: String| {
         let why = SqlError::other(why).without(&request.user, &request.password);
         Problem::new(Cause::CloneFailed, format!("failed to clone {}: {why}", request.donor))
@@ -62,6 +76,7 @@ pub(super) async fn run(manager: &Manager, scratch: &mut Scratch, request: &Clon
     };
     let copied = async {
         let (mut sql, mut monitor) = (scratch.connect().await?, scratch.connect().await?);
+        sql.execute(&format!("SET GLOBAL clone_max_data_bandwidth = {}", limits.rate_mib)).await?;
         let statement = prepare(manager, &mut sql, request, (&source.0, source.1), &settings).await?;
         tokio::select! {
             copied = sql.execute_unbounded(&statement) => copied,
@@ -71,7 +86,7 @@ pub(super) async fn run(manager: &Manager, scratch: &mut Scratch, request: &Clon
     match copied.await {
         Ok(()) => Ok(inherited),
         Err(error) if error.is(&[ER_CLONE_DISK_SPACE]) => {
-            Err(failed("its data does not fit on the volume; increase spec.instances.storage.size".to_owned()))
+            Err(failed(format!("its data does not fit on the volume; increase {}", limits.size_field)))
         }
         Err(error) => {
             if error.code.is_none() {

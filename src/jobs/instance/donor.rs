@@ -1,9 +1,8 @@
 //! Checks that a server can be cloned, and reads the settings that the recipient must share with it.
 
-use secrecy::SecretString;
-
 use super::sql::texts;
 use crate::{
+    backup::protocol::Server,
     core::{
         instances::{protocol::CloneRequest, settings::Config},
         model::{id::ServerAddr, version::Flavor},
@@ -11,7 +10,7 @@ use crate::{
     mysql::{
         dialect::clone::{MATCHING_SETTING_NAMES, MATCHING_SETTINGS},
         error::SessionError,
-        options::{Account, Options, Pem, Queries, Tls, TlsMode},
+        options::Options,
         privileges,
         session::{ConnectionHints, Session},
     },
@@ -51,25 +50,7 @@ pub(super) struct DonorSettings {
 
 impl Donor {
     pub(super) fn new(request: &CloneRequest) -> Result<Self, String> {
-        let address = request.donor.parse::<ServerAddr>().map_err(|error| format!("invalid donor: {error}"))?;
-        let mode = match (request.require_tls, &request.ca) {
-            (false, _) => TlsMode::Preferred,
-            (true, None) => TlsMode::Required,
-            (true, Some(_)) => TlsMode::VerifyIdentity,
-        };
-        let names = request.tls_name.iter().map(|name| (address.clone(), name.clone())).collect();
-        let options = Options {
-            operator: Account { user: request.user.clone(), password: SecretString::from(request.password.0.clone()) },
-            operator_before: None,
-            replication: None,
-            tls: Tls::new(mode, request.ca.clone().map(|ca| Pem(ca.into_bytes())), None, names),
-            queries: Queries::default(),
-            read_replica_hosts: false,
-            networks: Default::default(),
-            keeps_semi_sync: false,
-            heartbeat_ms: 1000,
-            connect_ms: CONNECT_MS,
-        };
+        let (address, options) = Server(request.clone()).login()?;
         Ok(Self { address, options })
     }
 

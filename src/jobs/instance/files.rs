@@ -32,7 +32,7 @@ impl Volume<'_> {
         self.0.join("scratch")
     }
 
-    /// Returns the target of a running clone.
+    /// Returns the target of a running clone or restore.
     pub(super) fn partial_clone(self) -> PathBuf {
         self.0.join("clone")
     }
@@ -50,6 +50,11 @@ impl Volume<'_> {
     /// Returns the file with the options that were taken over from a donor.
     pub(super) fn inherited(self) -> PathBuf {
         self.0.join("inherited.json")
+    }
+
+    /// Returns the file that describes the restore from which the data came.
+    pub(super) fn restored(self) -> PathBuf {
+        self.0.join("restored.json")
     }
 
     /// Returns the file that exists while a clone still has the replication channels of its donor.
@@ -93,7 +98,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 }
 
 /// Replaces a file atomically, without flushing it. Only its owner can read it.
-pub(super) fn write(path: &Path, text: &str) -> io::Result<()> {
+pub(in crate::jobs) fn write(path: &Path, text: &str) -> io::Result<()> {
     let partial = path.with_extension("partial");
     let replace = || {
         let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
@@ -120,7 +125,7 @@ pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T
 }
 
 /// Reads the [`TLS_FILES`] in `folder`.
-pub(super) fn read_tls(folder: &Path) -> io::Result<[Vec<u8>; 3]> {
+pub(in crate::jobs) fn read_tls(folder: &Path) -> io::Result<[Vec<u8>; 3]> {
     let [chain, key, ca] = TLS_FILES.map(|name| folder.join(name)).map(|it| fs::read(&it).map_err(failed("read", &it)));
     Ok([chain?, key?, ca?])
 }

@@ -15,10 +15,13 @@ use super::{
     provision::Order,
     sql::{Login, Sql, SqlError},
 };
-use crate::core::instances::{
-    cause::Problem,
-    protocol::{Phase, Report},
-    settings::Config,
+use crate::{
+    backup::Progress,
+    core::instances::{
+        cause::Problem,
+        protocol::{Phase, Report},
+        settings::Config,
+    },
 };
 
 /// An instance manager.
@@ -34,6 +37,8 @@ pub(super) struct Manager {
     pub(super) accounts: AsyncMutex<()>,
     /// The export whose result has not been returned yet.
     pub(super) export: AsyncMutex<Option<Job>>,
+    /// Step of the running restore or backup.
+    pub(super) progress: Progress,
     /// The session for short queries. It stays open, so that it also works when `max_connections` is reached.
     session: AsyncMutex<Option<Sql>>,
     state: Mutex<State>,
@@ -59,7 +64,8 @@ impl Manager {
         let has_data = volume.has_data();
         // `supervise` reads this file again, and reports an error.
         let inherited = files::read_json(&volume.inherited()).ok().flatten().filter(|_| has_data).unwrap_or_default();
-        let report = Report { has_data, inherited, ..Report::default() };
+        let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
+        let report = Report { has_data, inherited, restored, ..Report::default() };
         let state = State { report, options: Stored::load(&settings)?, certificate_problem: None, waiting: None };
         Ok(Self {
             login: Login { socket: settings.image.socket(), user: accounts::MANAGER, password: accounts::password()? },
@@ -67,6 +73,7 @@ impl Manager {
             live_options: AsyncMutex::default(),
             accounts: AsyncMutex::default(),
             export: AsyncMutex::default(),
+            progress: Progress::default(),
             session: AsyncMutex::default(),
             state: Mutex::new(state),
         })

@@ -1,4 +1,4 @@
-//! Builds the option files of the server, of the scratch server and of the configuration check.
+//! Builds the option files of the server, of the scratch server, of an offline copy and of the configuration check.
 
 use std::{fmt::Write as _, path::Path};
 
@@ -51,6 +51,36 @@ const SCRATCH_RUNNING: &[(&str, &str)] = &[
     ("gtid_mode", "ON"),
     ("enforce_gtid_consistency", "ON"),
     ("max_allowed_packet", "1G"),
+];
+
+/// Options for a copy that no client uses yet. It needs no crash safety, because after a crash it is deleted.
+const OFFLINE: &[(&str, &str)] = &[
+    ("skip_networking", "ON"),
+    ("mysqlx", "OFF"),
+    ("secure_file_priv", "NULL"),
+    ("auto_generate_certs", "OFF"),
+    ("loose_sha256_password_auto_generate_rsa_keys", "OFF"),
+    ("caching_sha2_password_auto_generate_rsa_keys", "OFF"),
+    ("persisted_globals_load", "OFF"),
+    ("event_scheduler", "OFF"),
+    ("skip_replica_start", "ON"),
+    ("skip_log_bin", "ON"),
+    ("gtid_mode", "ON"),
+    ("enforce_gtid_consistency", "ON"),
+    // The applier silently skips events that bear its own ID.
+    ("server_id", "4294967295"),
+    ("relay_log", "relay"),
+    ("replica_preserve_commit_order", "OFF"),
+    ("max_allowed_packet", "1G"),
+    ("performance_schema", "ON"),
+    ("innodb_buffer_pool_load_at_startup", "OFF"),
+    ("innodb_buffer_pool_dump_at_shutdown", "OFF"),
+    ("innodb_doublewrite", "OFF"),
+    ("innodb_flush_log_at_trx_commit", "0"),
+];
+
+/// Options that make `performance_schema` small.
+const SMALL_PERFORMANCE_SCHEMA: &[(&str, &str)] = &[
     ("performance_schema_accounts_size", "0"),
     ("performance_schema_hosts_size", "0"),
     ("performance_schema_users_size", "0"),
@@ -138,8 +168,20 @@ pub(super) fn scratch(settings: &Settings, options: &Config) -> [String; 2] {
     let mut running = OptionFile(initialize.0.clone());
     initialize.add_all(INITIALIZE);
     running.add_all(SCRATCH_RUNNING);
+    running.add_all(SMALL_PERFORMANCE_SCHEMA);
     running.add_plugins();
     [initialize.0, running.0]
+}
+
+/// Builds the option file of a server that opens the clone or the restored backup in `data`.
+pub(super) fn offline(image: &Image, data: &Path, options: &Config) -> String {
+    let mut file = OptionFile::new(options, image, data);
+    file.add_all(OFFLINE);
+    file.add_all(SMALL_PERFORMANCE_SCHEMA);
+    file.add_plugins();
+    file.add_path("socket", &image.scratch_socket());
+    file.add_path("init_file", &image.init_file());
+    file.0
 }
 
 /// Builds the option file with which `mysql --defaults-file` logs in.

@@ -1,4 +1,4 @@
-//! Fills an empty volume, by a bootstrap or by a clone. The operator decides which.
+//! Fills an empty volume, by a bootstrap, a restore or a clone. The operator decides which.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -9,11 +9,13 @@ use super::{
     files::{self, Volume},
     manager::Manager,
     options,
+    restore::Restorer,
     scratch::Scratch,
     sql::SqlError,
     time_zones,
 };
 use crate::{
+    backup::protocol::RestoreRequest,
     core::instances::{
         cause::Problem,
         protocol::{Accounts, CloneProgress, CloneRequest, Phase},
@@ -25,17 +27,20 @@ use crate::{
 /// First and longest delay after a failure.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
 
+const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage.size", rate_mib: 0 };
+
 /// The operator's decision about an empty volume.
 #[derive(Debug)]
 pub(super) enum Order {
     Bootstrap(Accounts),
+    Restore(Box<RestoreRequest>),
     Clone(CloneRequest),
 }
 
 /// Passes an order to [`create_data`]. Returns `false` unless the manager is waiting for one.
 pub(super) fn submit(manager: &Manager, order: Order) -> bool {
     let (phase, clone) = match &order {
-        Order::Bootstrap(_) => (Phase::Bootstrapping, None),
+        Order::Bootstrap(_) | Order::Restore(_) => (Phase::Bootstrapping, None),
         Order::Clone(request) => (Phase::Cloning, Some(CloneProgress { donor: request.donor.clone(), percent: 0 })),
     };
     manager.update(|state| {
@@ -50,7 +55,8 @@ pub(super) fn submit(manager: &Manager, order: Order) -> bool {
 /// Returns when the volume has a data directory.
 pub(super) async fn create_data(manager: &Manager) {
     let (mut scratch, mut ordered, mut backoff) = (None, false, BACKOFF.0);
-    while let Err(problem) = attempt(manager, &mut scratch, &mut ordered).await {
+    let mut restorer = Restorer::default();
+    while let Err(problem) = attempt(manager, &mut scratch, &mut ordered, &mut restorer).await {
         // Flushing the new name can fail after the rename. The data directory must not be created twice.
         if manager.settings.volume().has_data() {
             tracing::warn!(error = problem.message, "failed to flush the name of the new data directory");
@@ -68,7 +74,12 @@ pub(super) async fn create_data(manager: &Manager) {
 
 /// Waits for one order and executes it. `kept` holds the scratch server of the last attempt, which is used again if it
 /// is unchanged. `ordered` is set when the first order arrives.
-async fn attempt(manager: &Manager, kept: &mut Option<Scratch>, ordered: &mut bool) -> Result<(), Problem> {
+async fn attempt(
+    manager: &Manager,
+    kept: &mut Option<Scratch>,
+    ordered: &mut bool,
+    restorer: &mut Restorer,
+) -> Result<(), Problem> {
     let options = options::for_new_data(&options::merge(&Config::new(), &manager.effective_config()));
     if let Some(mut changed) = kept.take_if(|it| it.options != options || !it.process.is_running()) {
         changed.process.kill().await;
@@ -98,7 +109,15 @@ async fn attempt(manager: &Manager, kept: &mut Option<Scratch>, ordered: &mut bo
             scratch.shut_down().await?;
             publish(manager, volume.scratch(), None).await
         }
-        Order::Clone(request) => match Box::pin(clone::run(manager, scratch, &request)).await {
+        Order::Restore(request) => {
+            let (inherited, restored) = Box::pin(restorer.run(manager, scratch, &request)).await?;
+            let (path, persisted) = (volume.restored(), restored.clone());
+            files::blocking(move || files::write_json(&path, &persisted)).await.map_err(files::problem)?;
+            publish(manager, volume.partial_clone(), Some(inherited)).await?;
+            manager.update(|state| state.report.restored = Some(restored));
+            Ok(())
+        }
+        Order::Clone(request) => match Box::pin(clone::run(manager, scratch, &request, CLONE)).await {
             Ok(inherited) => {
                 scratch.process.kill().await;
                 publish(manager, volume.partial_clone(), Some(inherited)).await
@@ -125,7 +144,7 @@ async fn bootstrap(manager: &Manager, scratch: &Scratch, request: &Accounts) -> 
     scratch.connect().await?.execute(&promotion::create_epoch_table().join("; ")).await
 }
 
-/// Flushes the directory `new` and makes it the data directory. `inherited` is set for a clone.
+/// Flushes the directory `new` and makes it the data directory. `inherited` is set for a clone or a restore.
 async fn publish(manager: &Manager, new: PathBuf, inherited: Option<Config>) -> Result<(), Problem> {
     let (root, persisted) = (manager.settings.volume.clone(), inherited.clone());
     let publish = move || {

@@ -106,7 +106,12 @@ impl Sql {
 
     /// Runs one query and returns its rows as text.
     pub(super) async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>, SqlError> {
-        let rows: Vec<Row> = within(TIMEOUT, async { Ok(self.0.query(text).await?) }).await?;
+        self.rows_within(text, TIMEOUT).await
+    }
+
+    /// Runs a query that may take as long as `limit`.
+    pub(super) async fn rows_within(&mut self, text: &str, limit: Duration) -> Result<Vec<Vec<String>>, SqlError> {
+        let rows: Vec<Row> = within(limit, async { Ok(self.0.query(text).await?) }).await?;
         Ok(rows.iter().map(texts).collect())
     }
 

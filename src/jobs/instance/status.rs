@@ -20,7 +20,8 @@ const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
     JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
     WHERE c.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON'), \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration), \
-    EXISTS (SELECT 1 FROM performance_schema.threads WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%')";
+    EXISTS (SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
+    WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME IN ('slave_uuid', 'replica_uuid'))";
 
 const NATIVE_PASSWORDS: &str = "SELECT CONCAT(User, '@', Host) FROM mysql.user \
     WHERE plugin = 'mysql_native_password' AND account_locked = 'N' ORDER BY User, Host LIMIT 10";
@@ -33,7 +34,7 @@ pub(super) struct Role {
     /// Whether the receiver and the applier of a channel are running.
     replicating: bool,
     pub(super) has_channel: bool,
-    /// Whether a replica or another reader of the binary log is connected.
+    /// Whether a replica is connected. The archiver does not count, because it announces no UUID.
     pub(super) has_replicas: bool,
 }
 
@@ -75,7 +76,13 @@ pub(super) async fn report(manager: &Manager) -> Report {
         state.report.volume = space.ok().and_then(Result::ok).or(state.report.volume);
         let problems = [&state.report.problem, &state.options.problem, &state.certificate_problem];
         let problem = problems.into_iter().flatten().next().cloned();
-        Report { writable, problem, config: state.options.given.clone(), ..state.report.clone() }
+        Report {
+            writable,
+            problem,
+            restoring: manager.progress.text(),
+            config: state.options.given.clone(),
+            ..state.report.clone()
+        }
     })
 }
 

@@ -1,10 +1,10 @@
-//! The fields that the operator keeps of a `MysqlUser` and a `MysqlDatabase`. The cache only triggers reconciliations
-//! and finds objects with the same name. A reconciliation reads the complete object.
+//! The fields that the operator keeps of the kinds that a chart value enables. For users and databases, the cache only
+//! triggers reconciliations and finds objects with the same name. A reconciliation reads the complete object.
 
 use kube::{Resource, core::DeserializeGuard};
 
 use super::{Trim, metadata};
-use crate::api::{MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus};
+use crate::api::{MysqlBackup, MysqlBackupSchedule, MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus};
 
 impl Trim for DeserializeGuard<MysqlUser> {
     fn trim(&mut self) {
@@ -21,5 +21,17 @@ impl Trim for DeserializeGuard<MysqlDatabase> {
         let Ok(database) = &mut self.0 else { return };
         database.status =
             database.status.take().map(|all| MysqlDatabaseStatus { origin: all.origin, ..Default::default() });
+    }
+}
+
+impl Trim for DeserializeGuard<MysqlBackup> {
+    fn trim(&mut self) {
+        metadata::trim(self.meta_mut());
+    }
+}
+
+impl Trim for DeserializeGuard<MysqlBackupSchedule> {
+    fn trim(&mut self) {
+        metadata::trim(self.meta_mut());
     }
 }

@@ -45,7 +45,7 @@ impl PodOptions {
     }
 
     /// Adds the labels and annotations that `metadata` does not have yet.
-    pub(super) fn add_metadata(&self, metadata: &mut ObjectMeta) {
+    pub(crate) fn add_metadata(&self, metadata: &mut ObjectMeta) {
         for (present, added) in [(&mut metadata.labels, &self.labels), (&mut metadata.annotations, &self.annotations)] {
             for (key, value) in added {
                 present.get_or_insert_default().entry(key.clone()).or_insert_with(|| value.clone());

@@ -88,7 +88,7 @@ impl InstanceMetrics {
 
 /// Replaces the series of `cluster` in a family with one more label. A series that stays is never absent in between,
 /// because a scrape at that moment would reset its alert.
-fn replace(family: &PerCluster<IntGaugeVec>, cluster: &ClusterKey, values: &[(&str, u64)]) {
+pub(super) fn replace(family: &PerCluster<IntGaugeVec>, cluster: &ClusterKey, values: &[(&str, u64)]) {
     for &(label, value) in values {
         family.with(cluster, &[label]).set(i64::try_from(value).unwrap_or(i64::MAX));
     }

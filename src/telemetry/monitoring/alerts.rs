@@ -234,6 +234,30 @@ pub const CLUSTERS: &[Alert] = &[
         about: "The certificate of the instances expires in less than 7 days.",
         advice: "Renew the Secret in spec.instances.certificateSecretName, or read the UpToDate condition.",
     },
+    Alert {
+        name: "BatonBackupLate",
+        severity: Severity::Major,
+        hold: "1h",
+        expr: r#"max by (cluster) (baton_backup_problem{reason!="RestoreTestFailed"}) > 0"#,
+        about: "The cluster has no backup, its last backup has failed, or a scheduled one is overdue.",
+        advice: "Read the BackedUp condition and the newest MysqlBackup.",
+    },
+    Alert {
+        name: "BatonArchiveStalled",
+        severity: Severity::Major,
+        hold: "5m",
+        expr: "max by (cluster) (baton_archive_problem) > 0",
+        about: "The newest transactions cannot be restored from the repository.",
+        advice: "Read the Archiving condition, which names the cause.",
+    },
+    Alert {
+        name: "BatonRestoreTestFailed",
+        severity: Severity::Major,
+        hold: "1m",
+        expr: r#"max by (cluster) (baton_backup_problem{reason="RestoreTestFailed"}) > 0"#,
+        about: "The last restore test has failed, so a real restore may fail too.",
+        advice: "Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.",
+    },
 ];
 
 /// Prometheus rule file.

@@ -197,6 +197,7 @@ pub(super) fn one() -> Vec<Panel> {
     ];
     panels.extend(outcomes(of));
     panels.extend(instances(of));
+    panels.extend(backups(of));
     panels
 }
 
@@ -258,5 +259,27 @@ fn instances(of: &str) -> Vec<Panel> {
             "percent",
             vec![(format!("max by (name) (baton_instance_clone_progress_percent{of})"), "{{name}}")],
         ),
+    ]
+}
+
+/// Returns the panels for backups. They are empty for a cluster without `spec.backup`.
+fn backups(of: &str) -> [Panel; 3] {
+    let lines = |title, description, unit, queries| Panel {
+        title,
+        description,
+        kind: Kind::Lines(unit),
+        size: (8, 8),
+        queries,
+    };
+    let age = format!("time() - max(baton_backup_newest_timestamp_seconds{of})");
+    let lag = format!("max(baton_archive_lag_seconds{of})");
+    let problems = vec![
+        (format!("max by (reason) (baton_backup_problem{of})"), "backup: {{reason}}"),
+        (format!("max by (reason) (baton_archive_problem{of})"), "archive: {{reason}}"),
+    ];
+    [
+        lines("Backup age", "Age of the newest usable backup.", "s", vec![(age, "age")]),
+        lines("Archive lag", "Age of the newest moment that is completely archived.", "s", vec![(lag, "lag")]),
+        lines("Backup problems", "Reasons why BackedUp or Archiving is false.", "short", problems),
     ]
 }

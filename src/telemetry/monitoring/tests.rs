@@ -18,6 +18,7 @@ use crate::{
     telemetry::{
         event::{
             Event,
+            backups::BackupsObserved,
             instances::{InstanceSample, InstanceStep, InstancesObserved},
         },
         metrics::{Metrics, WriteOutcome},
@@ -53,6 +54,9 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
         instances: &[sample],
     };
     observed.emit(&metrics);
+    let (backup_problem, archive_problem) = (Some("NoBackup"), Some("Gap"));
+    BackupsObserved { cluster: &cluster, backup_problem, archive_problem, newest_backup_s: Some(9), lag_s: Some(1) }
+        .emit(&metrics);
     InstanceStep { cluster: &cluster, instance: "shop-1", reason: "Cloning", note: "" }.emit(&metrics);
     let (sample, label) = (Regex::new(r"^(\w+)(?:\{(.*)\})? ").unwrap(), Regex::new(r#"(\w+)=""#).unwrap());
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();

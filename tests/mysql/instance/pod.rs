@@ -25,13 +25,13 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use reqwest::{Certificate, Client, Identity};
 use serde::Serialize;
 
-pub(super) const BATON: &str = env!("CARGO_BIN_EXE_baton");
+pub(crate) const BATON: &str = env!("CARGO_BIN_EXE_baton");
 /// DNS name in the certificates of the servers.
-pub(super) const SERVER_NAME: &str = "shop.test";
+pub(crate) const SERVER_NAME: &str = "shop.test";
 const DEADLINE: Duration = Duration::from_secs(240);
 
 /// Returns options for a small server, and `more`.
-pub(super) fn config(more: &[(&str, &str)]) -> Config {
+pub(crate) fn config(more: &[(&str, &str)]) -> Config {
     let small = [
         ("innodb_buffer_pool_size", "32M"),
         ("innodb_redo_log_capacity", "16M"),
@@ -42,7 +42,7 @@ pub(super) fn config(more: &[(&str, &str)]) -> Config {
 }
 
 /// Waits until `probe` returns a value.
-pub(super) async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {
         if let Some(value) = probe().await {
@@ -54,17 +54,17 @@ pub(super) async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<
 }
 
 /// A certificate authority.
-pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "test CA");
         Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
     }
 
-    pub(super) fn pem(&self) -> String {
+    pub(crate) fn pem(&self) -> String {
         self.0.pem()
     }
 
@@ -76,7 +76,7 @@ impl Authority {
     }
 
     /// Writes the files of a TLS Secret.
-    pub(super) fn mount(&self, folder: &Path, name: &str, year: i32) {
+    pub(crate) fn mount(&self, folder: &Path, name: &str, year: i32) {
         fs::create_dir_all(folder).unwrap();
         let [certificate, key] = self.issue(name, year);
         for (file, text) in [("tls.crt", certificate), ("tls.key", key), ("ca.crt", self.pem())] {
@@ -85,7 +85,7 @@ impl Authority {
     }
 
     /// Returns an HTTPS client that trusts this authority, with a certificate from `issuer` if there is one.
-    pub(super) fn client(&self, issuer: Option<&Self>, ip: Ipv4Addr) -> Client {
+    pub(crate) fn client(&self, issuer: Option<&Self>, ip: Ipv4Addr) -> Client {
         drop(rustls::crypto::ring::default_provider().install_default());
         let mut client = Client::builder()
             .no_proxy()
@@ -102,27 +102,25 @@ impl Authority {
 }
 
 /// An instance manager with its directories.
-pub(super) struct Pod {
-    pub(super) process: Process,
-    pub(super) client: Client,
+pub(crate) struct Pod {
+    pub(crate) process: Process,
+    pub(crate) client: Client,
     /// A loopback address of its own, because the admin port is the same for all servers.
-    pub(super) ip: Ipv4Addr,
-    pub(super) port: u16,
+    pub(crate) ip: Ipv4Addr,
+    pub(crate) port: u16,
     args: Vec<String>,
     folder: Folder,
 }
 
 impl Pod {
-    pub(super) fn start(series: Series, id: u32, authority: &Authority, config: &Config) -> Self {
+    pub(crate) fn start(series: Series, id: u32, authority: &Authority, config: &Config) -> Self {
         let (folder, port) = (Folder::new().unwrap(), free_port().unwrap().port());
         let ip = Ipv4Addr::new(127, 77, port.to_be_bytes()[0], port.to_be_bytes()[1]);
         let path = |name: &str| folder.path().join(name);
         ["volume", "tmp"].iter().for_each(|name| fs::create_dir(path(name)).unwrap());
         authority.mount(&path("server-tls"), SERVER_NAME, 2090);
         authority.mount(&path("manager-tls"), protocol::TLS_NAME, 2090);
-        // In a pod, the kernel kills mysqld when process 1 ends.
-        let mysqld = series.folder().unwrap().join("mysqld");
-        script(&path("mysqld"), &format!("exec setpriv --pdeathsig KILL -- '{}' \"$@\"", mysqld.display()));
+        wrap_mysqld(series, &path("mysqld"));
         let zone =
             "echo 'START TRANSACTION;'; echo \"INSERT INTO time_zone_name VALUES ('Test/Zone', 1);\"; echo 'COMMIT;'";
         script(&path("mysql_tzinfo_to_sql"), zone);
@@ -141,46 +139,46 @@ impl Pod {
         args.extend(
             ["mysqld", "volume", "server-tls", "manager-tls"].map(|it| format!("--{it}={}", path(it).display())),
         );
-        let process = Process::start(BATON, &args, &path("log")).unwrap();
+        let process = Process::start(&program(), &args, &path("log")).unwrap();
         Self { process, client: authority.client(Some(authority), ip), ip, port, args, folder }
     }
 
     /// Starts the container again, after its process has ended.
-    pub(super) fn restart(&mut self) {
-        self.process = Process::start(BATON, &self.args, &self.path("log")).unwrap();
+    pub(crate) fn restart(&mut self) {
+        self.process = Process::start(&program(), &self.args, &self.path("log")).unwrap();
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    pub(super) fn read(&self, name: &str) -> String {
+    pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format!("{}:{}", self.ip, self.port)
     }
 
-    pub(super) fn url(path: &str) -> String {
+    pub(crate) fn url(path: &str) -> String {
         format!("https://{}:{}{path}", protocol::TLS_NAME, protocol::CONTROL_PORT)
     }
 
     /// Returns the status and the body of the response.
-    pub(super) async fn post(&self, path: &str, body: &impl Serialize) -> (u16, String) {
+    pub(crate) async fn post(&self, path: &str, body: &impl Serialize) -> (u16, String) {
         let response = self.client.post(Self::url(path)).body(serde_json::to_vec(body).unwrap()).send().await.unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
     }
 
     /// Sends a request that must succeed.
-    pub(super) async fn request(&self, path: &str, body: &impl Serialize) -> Report {
+    pub(crate) async fn request(&self, path: &str, body: &impl Serialize) -> Report {
         let (status, text) = self.post(path, body).await;
         assert_eq!(status, 200, "{path}: {text}");
         serde_json::from_str(&text).unwrap()
     }
 
     /// Waits for a report that meets `condition`.
-    pub(super) async fn reports(&self, what: &str, condition: impl Fn(&Report) -> bool) -> Report {
+    pub(crate) async fn reports(&self, what: &str, condition: impl Fn(&Report) -> bool) -> Report {
         let report = async || {
             let text = self.client.get(Self::url(protocol::REPORT)).send().await.ok()?.text().await.ok()?;
             Some(serde_json::from_str(&text).unwrap()).filter(&condition)
@@ -188,32 +186,32 @@ impl Pod {
         until(what, report).await
     }
 
-    pub(super) async fn reaches(&self, phase: Phase) -> Report {
+    pub(crate) async fn reaches(&self, phase: Phase) -> Report {
         let failed = |report: &Report| phase == Phase::Running && report.phase == Phase::Failed;
         let report = self.reports(&format!("the phase {phase:?}"), |it| it.phase == phase || failed(it)).await;
         assert_eq!(report.phase, phase, "{report:?}");
         report
     }
 
-    pub(super) async fn is_ready(&self) -> bool {
+    pub(crate) async fn is_ready(&self) -> bool {
         let url = format!("http://{}:{}{}", self.ip, protocol::READINESS_PORT, protocol::READY);
         self.client.get(url).send().await.unwrap().status().is_success()
     }
 
     /// Connects over TCP.
-    pub(super) async fn login(&self, user: &str, password: &str) -> mysql_async::Result<Conn> {
+    pub(crate) async fn login(&self, user: &str, password: &str) -> mysql_async::Result<Conn> {
         let options = OptsBuilder::default().ip_or_hostname(self.ip.to_string()).tcp_port(self.port);
         Conn::new(options.prefer_socket(false).user(Some(user)).pass(Some(password))).await
     }
 
     /// Connects as `root` over a socket in the run directory.
-    pub(super) async fn root(&self, socket: &str) -> Conn {
+    pub(crate) async fn root(&self, socket: &str) -> Conn {
         let socket = self.path("run").join(socket).display().to_string();
         Conn::new(OptsBuilder::default().socket(Some(socket)).user(Some("root"))).await.unwrap()
     }
 
     /// Runs statements as `root`, and returns the rows of the first, with spaces between all values.
-    pub(super) async fn sql(&self, text: &str) -> String {
+    pub(crate) async fn sql(&self, text: &str) -> String {
         let mut conn = self.root("mysqld.sock").await;
         let mut result = conn.query_iter(text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
         let rows: Vec<mysql_async::Row> = result.collect().await.unwrap();
@@ -223,12 +221,12 @@ impl Pod {
     }
 
     /// Sends a signal to `mysqld`.
-    pub(super) fn signal_server(&self, signal: &str) {
+    pub(crate) fn signal_server(&self, signal: &str) {
         run("kill", &[signal, self.read("run/mysqld.pid").trim()]).unwrap();
     }
 
     /// Runs `end`, and waits until another `mysqld` process is running.
-    pub(super) async fn restarts_server(&self, end: impl AsyncFnOnce()) -> Report {
+    pub(crate) async fn restarts_server(&self, end: impl AsyncFnOnce()) -> Report {
         let before = self.read("run/mysqld.pid");
         end().await;
         let replaced = async || fs::read_to_string(self.path("run/mysqld.pid")).ok().filter(|pid| *pid != before);
@@ -237,7 +235,7 @@ impl Pod {
     }
 
     /// Waits until the manager has exited, which must be with code 0.
-    pub(super) async fn exits(&mut self) {
+    pub(crate) async fn exits(&mut self) {
         until("the exit of the manager", async || (!self.process.is_running()).then_some(())).await;
         assert_eq!(self.process.exit_code(), Some(0));
     }
@@ -249,6 +247,17 @@ impl Drop for Pod {
             println!("--- log of {}\n{}", self.address(), fs::read_to_string(self.path("log")).unwrap_or_default());
         }
     }
+}
+
+/// Creates a `mysqld` that dies with its parent, as it does in a pod when process 1 ends.
+pub(crate) fn wrap_mysqld(series: Series, path: &Path) {
+    let mysqld = series.folder().unwrap().join("mysqld");
+    script(path, &format!("exec setpriv --pdeathsig KILL -- '{}' \"$@\"", mysqld.display()));
+}
+
+/// Returns the program to test. A benchmark names a release build.
+pub(crate) fn program() -> String {
+    std::env::var("BATON_BINARY").unwrap_or_else(|_| BATON.to_owned())
 }
 
 /// Creates an executable script. Another process writes it, because a file that a forking thread has open for writing

@@ -1,4 +1,4 @@
-//! Tests the chart's roles and admission policies for `spec.instances`, `MysqlUser` and `MysqlDatabase`.
+//! Tests the chart's roles and admission policies for `spec.instances`, backups, `MysqlUser` and `MysqlDatabase`.
 
 use std::{path::Path, time::Duration};
 
@@ -68,12 +68,14 @@ impl Release {
         self.kubectl(&format!("create rolebinding {role} --{kind}={role} --user={users}")).unwrap();
     }
 
-    /// Installs or upgrades the roles for people and the policies, with instances and users both on or both off.
+    /// Installs or upgrades the roles for people and the policies, with instances, backups and users all on or all off.
     fn install(&self, enabled: bool) {
         let namespace = self.namespace.as_str();
-        let values = format!("namespaces={{{namespace}}},instances.enabled={enabled},users.enabled={enabled}");
+        let values = format!(
+            "namespaces={{{namespace}}},instances.enabled={enabled},backups.enabled={enabled},users.enabled={enabled}"
+        );
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/charts/baton");
-        let templates = ["rbac-people", "instances-policy", "users-policy", "references-policy"];
+        let templates = ["rbac-people", "instances-policy", "backups-policy", "users-policy", "references-policy"];
         let templates = templates.map(|name| format!("--show-only=templates/{name}.yaml"));
         let mut args = vec!["template", namespace, chart, "--namespace", namespace, "--set", &values];
         args.extend(templates.iter().map(String::as_str));
@@ -221,4 +223,27 @@ async fn disabled_features_are_refused_but_existing_objects_can_be_stopped_and_d
     chart.accepts("editor", CLUSTER, &instances(json!({ "stopped": true })));
     chart.kubectl("label mysqluser shop team=a --as=admin").unwrap();
     chart.kubectl("delete mysqluser,mysqlcluster shop --wait=false --as=admin").unwrap();
+}
+
+#[tokio::test]
+async fn repository_needs_permission_for_pods_and_for_everything_that_it_names() {
+    let release = Release::new("backups").await;
+    let s3 = |secret: &str| json!({ "s3": { "bucket": "backups", "secretName": secret } });
+    let backup = |repository: Value| with(instances(json!({})), json!({ "backup": repository }));
+    release.refuses("owner", CLUSTER, &with(instances(json!({})), json!({ "restore": s3("other") })), "secrets/other");
+    release.create(CLUSTER, &instances(json!({})));
+    let enforced = async || Ok(release.is_refused("reader", CLUSTER, &backup(s3("own")), NEEDS_PODS));
+    eventually("the policy is enforced", DEADLINE, enforced).await.unwrap();
+    release.accepts("owner", CLUSTER, &backup(s3("own")));
+    release.refuses("creator", CLUSTER, &backup(s3("own")), NEEDS_ACCOUNT);
+    for (repository, reference) in [
+        (s3("other"), "secrets/other"),
+        (with(s3("own"), json!({ "encryption": { "secretName": "key" } })), "secrets/key"),
+        (with(s3("own"), json!({ "serviceAccountName": "cloud" })), "serviceaccounts/cloud"),
+        (json!({ "volume": { "claimName": "data" } }), "persistentvolumeclaims/data"),
+    ] {
+        release.refuses("owner", CLUSTER, &backup(repository), reference);
+    }
+    release.refuses("admin", CLUSTER, &with(instances(json!({})), json!({ "restore": s3("own") })), "cannot be added");
+    release.accepts("editor", "MysqlBackup", &in_shop(json!({})));
 }

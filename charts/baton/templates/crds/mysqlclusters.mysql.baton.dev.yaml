@@ -69,6 +69,254 @@ spec:
           spec:
             description: Configuration of one MySQL replication cluster.
             properties:
+              backup:
+                description: |-
+                  Repository for backups and the continuous binary log archive. Baton takes the first backup at once; a
+                  MysqlBackupSchedule adds more. Requires backups.enabled in the Helm chart.
+                properties:
+                  archive:
+                    default:
+                      interval: 10s
+                    description: Settings for the binary log archive.
+                    properties:
+                      interval:
+                        default: 10s
+                        description: |-
+                          Time between uploads, from 1s to 10m. If all servers are lost, so are the transactions since the last upload.
+                          Default: 10s.
+                        maxLength: 20
+                        pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                        - message: archive.interval must be between 1s and 10m
+                          rule: >-
+                            self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
+                            duration('1s') && duration(self) <= duration('10m')
+                    type: object
+                  azure:
+                    description: Container on Azure Blob Storage.
+                    properties:
+                      account:
+                        description: Name of the storage account.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
+                      container:
+                        description: Name of an existing container.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the blob names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - account
+                    - container
+                    type: object
+                  encryption:
+                    description: |-
+                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
+                      the replication account. Default: none.
+                    properties:
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  gcs:
+                    description: Bucket on Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 222
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  image:
+                    description: |-
+                      MySQL image of the backup Jobs. Its version must be able to clone the servers. Default: the image of the
+                      instances; required without them.
+                    maxLength: 512
+                    minLength: 1
+                    pattern: ^\S+$
+                    type: string
+                  maxRate:
+                    description: "Bytes per second that a backup reads from its server, for example 50Mi; at least 1Mi. Default: no limit."
+                    pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  resources:
+                    description: "CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory."
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: |-
+                          Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
+                          follows the memory limit, or else the memory request.
+                        maxProperties: 16
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        description: "Requests by resource name, for example cpu: 2."
+                        maxProperties: 16
+                        type: object
+                    type: object
+                  retention:
+                    default:
+                      minBackups: 2
+                      window: 336h
+                    description: Rules for deleting old backups and binary logs.
+                    properties:
+                      minBackups:
+                        default: 2
+                        description: "Number of the newest backups that are kept whatever their age. Default: 2."
+                        maximum: 1000.0
+                        minimum: 1.0
+                        type: integer
+                      window:
+                        default: 336h
+                        description: "Time before the newest backup within which every moment stays restorable. Default: 336h, which is 14 days."
+                        maxLength: 20
+                        pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                    type: object
+                  s3:
+                    description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      endpoint:
+                        description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
+                        maxLength: 300
+                        minLength: 1
+                        pattern: >-
+                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object keys, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      region:
+                        description: "Region of the bucket. Default: us-east-1."
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                          session-token, and ca.crt for a private CA. Default: workload identity.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  scratch:
+                    default: {}
+                    description: Temporary volume of a backup Job, which holds one copy of the data.
+                    properties:
+                      className:
+                        description: "Name of the StorageClass. Default: that of the instances, or else the default class."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      size:
+                        description: |-
+                          Size, which must exceed the data by the redo log and 500Mi. Default: the largest size of the instances' volumes.
+                          Without instances, the default is an emptyDir on the node's disk.
+                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  serviceAccountName:
+                    description: |-
+                      ServiceAccount in this namespace for the pods that use the repository. Without a secretName, they log in to the
+                      bucket with its workload identity. Default: none.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  volume:
+                    description: >-
+                      PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
+                      prefer a bucket.
+                    properties:
+                      claimName:
+                        description: |-
+                          Name of the PersistentVolumeClaim. Several pods mount it at once, so it needs the access mode ReadWriteMany
+                          unless all of them run on one node.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      prefix:
+                        description: "Directory on the volume, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: exactly one of s3, gcs, azure and volume must be set
+                  rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
+                - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
+                  rule: >-
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
+                    has(self.gcs.secretName) || has(self.azure.secretName)
               clusterName:
                 description: |-
                   Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
@@ -1367,6 +1615,193 @@ spec:
                     - Repair
                     type: string
                 type: object
+              restore:
+                description: |-
+                  Repository from which a new cluster gets its data. It can be corrected until the restore has succeeded, and has
+                  no effect afterwards. status.restore shows the outcome.
+                properties:
+                  azure:
+                    description: Container on Azure Blob Storage.
+                    properties:
+                      account:
+                        description: Name of the storage account.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
+                      container:
+                        description: Name of an existing container.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the blob names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - account
+                    - container
+                    type: object
+                  encryption:
+                    description: |-
+                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
+                      the replication account. Default: none.
+                    properties:
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  gcs:
+                    description: Bucket on Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 222
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object names, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      secretName:
+                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  history:
+                    description: |-
+                      The cluster to restore, as its status.backup.history names it, for example shop-7f3c9a1e. Required if several
+                      clusters have written to the prefix; the error then lists them.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  s3:
+                    description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                        type: string
+                      endpoint:
+                        description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
+                        maxLength: 300
+                        minLength: 1
+                        pattern: >-
+                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
+                        type: string
+                      prefix:
+                        description: "Prefix of the object keys, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                      region:
+                        description: "Region of the bucket. Default: us-east-1."
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                          session-token, and ca.crt for a private CA. Default: workload identity.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  serviceAccountName:
+                    description: |-
+                      ServiceAccount in this namespace for the pods that use the repository. Without a secretName, they log in to the
+                      bucket with its workload identity. Default: none.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  to:
+                    description: "The moment to restore. Default: the end of the archive."
+                    properties:
+                      backup:
+                        description: ID of a backup, or the name that its MysqlBackup had. No binary log is replayed.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      beforeGtid:
+                        description: |-
+                          GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop prints that of a DROP or
+                          TRUNCATE.
+                        maxLength: 100
+                        pattern: ^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$
+                        type: string
+                      time:
+                        description: >-
+                          Time in RFC 3339 format, for example 2027-01-05T09:30:00Z. The restore ends
+                          before the first later commit.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: exactly one of time, beforeGtid and backup must be set
+                      rule: "[has(self.time), has(self.beforeGtid), has(self.backup)].exists_one(x, x)"
+                  volume:
+                    description: >-
+                      PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
+                      prefer a bucket.
+                    properties:
+                      claimName:
+                        description: |-
+                          Name of the PersistentVolumeClaim. Several pods mount it at once, so it needs the access mode ReadWriteMany
+                          unless all of them run on one node.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      prefix:
+                        description: "Directory on the volume, for example mysql/shop. Default: none."
+                        maxLength: 512
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: exactly one of s3, gcs, azure and volume must be set
+                  rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
+                - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
+                  rule: >-
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
+                    has(self.gcs.secretName) || has(self.azure.secretName)
               routing:
                 description: |-
                   Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
@@ -1716,6 +2151,16 @@ spec:
               rule: "!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)"
             - message: routing.dns requires routing.dns.name or spec.domain
               rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)"
+            - message: >-
+                backup.image is required without instances; set it to a MySQL image with the
+                version of the servers
+              rule: "!has(self.backup) || has(self.backup.image) || has(self.instances)"
+            - message: restore requires instances, without servers or podSelector
+              rule: "!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)"
+            - message: >-
+                restore cannot be added to an existing cluster; create a new MysqlCluster with
+                another name
+              rule: "!has(self.restore) || has(oldSelf.restore)"
             - message: discovery.addresses Resolve is not supported yet; list the servers by IP address
               rule: self.discovery.addresses != 'Resolve'
             - message: "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"
@@ -1751,10 +2196,95 @@ spec:
                   Number of servers that respond to probes, out of all known servers, for example
                   3/4.
                 type: string
+              backup:
+                description: Backups and the times to which the cluster can be restored (spec.backup).
+                properties:
+                  backups:
+                    description: The backups in the repository, oldest first; at most the newest 64.
+                    items:
+                      description: A backup in the repository.
+                      properties:
+                        bytes:
+                          description: Size in the repository, in bytes.
+                          format: int64
+                          type: integer
+                        id:
+                          description: ID of the backup, and a value for spec.restore.to.backup.
+                          type: string
+                        name:
+                          description: Name of the MysqlBackup that made it.
+                          type: string
+                        problem:
+                          description: Reason why restores do not use this backup.
+                          type: string
+                        time:
+                          description: Time after which the backup has no commit.
+                          format: date-time
+                          type: string
+                      required:
+                      - bytes
+                      - id
+                      - name
+                      - time
+                      type: object
+                    type: array
+                  history:
+                    description: >-
+                      Name of this cluster's directory in the repository, and the value for
+                      spec.restore.history.
+                    type: string
+                  lastTest:
+                    description: Result of the latest restore test.
+                    properties:
+                      message:
+                        description: Extent of the test, or the reason why it failed.
+                        type: string
+                      result:
+                        description: Passed or Failed.
+                        enum:
+                        - Passed
+                        - Failed
+                        type: string
+                      time:
+                        description: Time at which the test ended.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - result
+                    - time
+                    type: object
+                  recoverable:
+                    description: |-
+                      The times to which the cluster can be restored, oldest first; at most 32 ranges. A gap in the archive starts a
+                      new range.
+                    items:
+                      description: A period to any moment of which the cluster can be restored.
+                      properties:
+                        from:
+                          description: Earliest time.
+                          format: date-time
+                          type: string
+                        until:
+                          description: "Latest time. Absent while the archive is current: the range then ends about spec.backup.archive.interval ago."
+                          format: date-time
+                          type: string
+                      required:
+                      - from
+                      type: object
+                    type: array
+                  voidGtids:
+                    description: |-
+                      GTIDs that were archived and then lost in a failover, which is possible without semi-sync. Restores leave them
+                      out.
+                    type: string
+                required:
+                - history
+                type: object
               binlogReaders:
                 description: |-
-                  Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
-                  failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
+                  Hosts of clients that read a binary log but are not replicas, such as Debezium, canal, mysqlbinlog or Baton's
+                  archiver. They have no effect on a failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
                 items:
                   type: string
                 type: array
@@ -1767,7 +2297,8 @@ spec:
                   replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
                   automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
                   progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
-                  intended effect. UpToDate: all instances work and match the spec.
+                  intended effect. UpToDate: all instances work and match the spec. BackedUp: a current backup exists. Archiving:
+                  new transactions reach the repository.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2138,6 +2669,27 @@ spec:
                   Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
                   second rebuild for the same failover.
                 type: string
+              restore:
+                description: >-
+                  Outcome of spec.restore. Until there is one, rollout shows its progress or its
+                  problem.
+                properties:
+                  gtids:
+                    description: GTID set of the restored server, which equals the planned one.
+                    type: string
+                  message:
+                    description: Description of the outcome.
+                    type: string
+                  phase:
+                    description: "Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those."
+                    enum:
+                    - Succeeded
+                    - Skipped
+                    type: string
+                required:
+                - message
+                - phase
+                type: object
               rollout:
                 description: Progress of creating, scaling and updating the instances.
                 properties:

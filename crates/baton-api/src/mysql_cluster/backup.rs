@@ -23,7 +23,7 @@ pub fn archiver_name(cluster: &str) -> String {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)", "exactly one of s3, gcs, azure and volume must be set"))]
-#[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) || has(self.gcs.secretName) || has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
+#[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3) && has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) && has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
 pub struct Backup {
     /// Location, credentials and key of the repository.
     #[serde(flatten)]
@@ -257,7 +257,7 @@ pub struct Scratch {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)", "exactly one of s3, gcs, azure and volume must be set"))]
-#[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) || has(self.gcs.secretName) || has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
+#[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3) && has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) && has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
 pub struct Restore {
     /// Location, credentials and key of the repository.
     #[serde(flatten)]

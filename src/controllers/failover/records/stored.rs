@@ -3,11 +3,15 @@
 
 use kube::{
     Api, Client,
-    core::{ApiResource, Object},
+    api::PostParams,
+    core::{ApiResource, Object, ObjectMeta, TypeMeta},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::api::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};
+use crate::{
+    api::{FIELD_MANAGER, MysqlCluster, MysqlClusterSpec, MysqlClusterStatus},
+    k8s::deadline::{CallError, call},
+};
 
 /// A `MysqlCluster` whose spec is kept as raw JSON.
 pub(crate) type StoredCluster = Object<Value, MysqlClusterStatus>;
@@ -15,6 +19,21 @@ pub(crate) type StoredCluster = Object<Value, MysqlClusterStatus>;
 /// Returns the API for the clusters of a namespace.
 pub(crate) fn clusters(client: &Client, namespace: &str) -> Api<StoredCluster> {
     Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<MysqlCluster>(&()))
+}
+
+/// Replaces the status by compare-and-swap on the resource version in `metadata`.
+pub(crate) async fn replace_status(
+    client: &Client,
+    metadata: &ObjectMeta,
+    status: &MysqlClusterStatus,
+) -> Result<(), CallError> {
+    let types = Some(TypeMeta::resource::<MysqlCluster>());
+    let object = StoredCluster { types, metadata: metadata.clone(), spec: json!({}), status: Some(status.clone()) };
+    let (namespace, name) =
+        (metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default());
+    let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+    let api = clusters(client, namespace);
+    Box::pin(call("write the status of the MysqlCluster", api.replace_status(name, &params, &object))).await.map(drop)
 }
 
 /// Parses the spec. Returns `None` if this version of the operator cannot parse it.

@@ -1,0 +1,74 @@
+//! Describes a cluster and its servers for the archiver and the backup Jobs. Performs no IO.
+
+use std::collections::BTreeSet;
+
+use kube::ResourceExt;
+
+use crate::{
+    api::{
+        MysqlCluster,
+        mysql_cluster::{
+            Backup,
+            backup::status::RestorePhase,
+            instances::status::{InstanceStatus, Membership},
+        },
+    },
+    backup::{
+        format::{FORMAT, History},
+        protocol::{Assignment, Server, Sources},
+        repository::Settings,
+        retention::Retention,
+    },
+    controllers::{cluster::validate::Connect, instances::engine_view::EngineView},
+};
+
+/// Returns the name of a cluster's directory in the repository. A cluster that is created again gets another one, so
+/// that it cannot damage the backups of the first.
+pub(super) fn history_id(cluster: &MysqlCluster) -> String {
+    format!("{}-{}", cluster.name_any(), cluster.uid().unwrap_or_default().chars().take(8).collect::<String>())
+}
+
+pub(super) fn build(
+    cluster: &MysqlCluster,
+    spec: &Backup,
+    repository: Settings,
+    sources: Sources,
+    revision: String,
+) -> Assignment {
+    let restored = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
+    let history = History {
+        format: FORMAT,
+        id: history_id(cluster),
+        cluster: format!("{}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any()),
+        uid: cluster.uid().unwrap_or_default(),
+        created: cluster.creation_timestamp().map(|time| time.0).unwrap_or_default(),
+        origin: restored.filter(|it| it.phase == RestorePhase::Succeeded).map(|it| it.message.clone()),
+    };
+    let retention =
+        Retention { window_ms: spec.retention.window.as_ms(), min_backups: spec.retention.min_backups as usize };
+    Assignment { repository, history, sources, interval_ms: spec.archive.interval.as_ms(), retention, revision }
+}
+
+/// Returns the servers that may be read. `known` is `None` while the cluster has no engine.
+pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Connect)>) -> Sources {
+    let status = cluster.status.as_ref();
+    let epoch = status.and_then(|status| status.epoch?.try_into().ok()).unwrap_or_default();
+    let Some((view, connect)) = known else {
+        return Sources { epoch, primary: None, replicas: Vec::new(), incomplete: true, cloning: false };
+    };
+    let engine = view.engine(&BTreeSet::new(), status.map(|it| it.quarantined.as_slice()).unwrap_or_default());
+    let primary = view.state.snapshot.primary.as_ref();
+    let replicas = engine.donors.iter().map(|(address, _)| address).filter(|address| Some(*address) != primary);
+    let replicas: Vec<_> = replicas.map(|address| Server(connect.login(address))).collect();
+    let instances = status.map(|status| status.instances.as_slice()).unwrap_or_default();
+    let servers = view.state.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).count();
+    let joins = |it: &InstanceStatus| it.membership == Membership::Pending && it.problem.is_none();
+    let writable = view.primary().filter(|(_, seen)| seen.settings.writable() && !view.is_recovering());
+    Sources {
+        epoch,
+        primary: writable.map(|(address, _)| Server(connect.login(address))),
+        incomplete: replicas.len() + 1 < servers.max(instances.len()),
+        replicas,
+        cloning: engine.rebuilding || instances.iter().any(joins),
+    }
+}

@@ -1,0 +1,124 @@
+//! Creates the unscheduled `MysqlBackup`s, writes the status of any, and removes those that Baton no longer needs.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{
+    Api, Client, ResourceExt,
+    api::{DeleteParams, PostParams},
+};
+use serde_json::json;
+
+use super::{
+    assignment::history_id,
+    objects::{Objects, phase},
+    pods,
+};
+use crate::{
+    api::{
+        MysqlBackup, MysqlBackupSpec, MysqlBackupStatus, MysqlCluster,
+        mysql_backup::{BackupPhase, LABEL_SCHEDULE, Verify, timeout},
+    },
+    backup::protocol::Summary,
+    controllers::instances::digest,
+    k8s::{
+        conditions::{self, cut},
+        deadline::{CallError, call},
+    },
+};
+
+/// Time after a failed backup before Baton starts an unscheduled one.
+const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
+/// The same after a backup that has succeeded and yet has not met the need.
+const REPEAT_AFTER: SignedDuration = SignedDuration::from_mins(1);
+/// Number of Baton's own failed backups that are kept.
+const FAILURES_KEPT: usize = 3;
+/// Maximum length of a message, in bytes.
+const MESSAGE_MAX: usize = 2048;
+
+fn api(client: &Client, backup: &MysqlBackup) -> Api<MysqlBackup> {
+    Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default())
+}
+
+/// Creates one of Baton's own backups, unless it exists. `schedule` is empty for an unscheduled one.
+pub(super) async fn create(client: &Client, mut backup: MysqlBackup, schedule: &str) -> Result<(), CallError> {
+    backup.labels_mut().insert(LABEL_SCHEDULE.to_owned(), schedule.to_owned());
+    match Box::pin(call("create a MysqlBackup", api(client, &backup).create(&PostParams::default(), &backup))).await {
+        Err(error) if !error.is_already_exists() => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Writes a status by compare-and-swap if it differs, with the conditions and the completion time of its phase.
+pub(super) async fn write(
+    client: &Client,
+    backup: &MysqlBackup,
+    mut status: MysqlBackupStatus,
+) -> Result<(), CallError> {
+    let (now, before) = (Timestamp::now(), backup.status.clone().unwrap_or_default());
+    let succeeded = match status.phase {
+        BackupPhase::Pending | BackupPhase::Running => None,
+        phase => Some(phase != BackupPhase::Failed),
+    };
+    status.observed_generation = backup.metadata.generation;
+    status.message = cut(&status.message, MESSAGE_MAX).to_owned();
+    status.completion_time = status.completion_time.or(succeeded.map(|_| Time(now)));
+    let wanted = conditions::once(&status.phase, succeeded, &status.message);
+    status.conditions = conditions::render(&before.conditions, &wanted, backup.metadata.generation, now);
+    if status == before {
+        return Ok(());
+    }
+    let (object, params) = (MysqlBackup { status: Some(status), ..backup.clone() }, PostParams::default());
+    let (api, name) = (api(client, backup), backup.name_any());
+    Box::pin(call("write the status of the MysqlBackup", api.replace_status(&name, &params, &object))).await.map(drop)
+}
+
+/// Acts on a summary that was made after the last backup had finished.
+pub(super) async fn follow(
+    client: &Client,
+    cluster: &MysqlCluster,
+    objects: &Objects,
+    summary: &Summary,
+) -> Result<(), CallError> {
+    let finished = objects.finished(&history_id(cluster));
+    let failed: Vec<_> = finished.iter().filter(|(it, _)| phase(it) == BackupPhase::Failed && is_own(it)).collect();
+    for (backup, _) in failed.iter().rev().skip(FAILURES_KEPT) {
+        delete(client, backup).await?;
+    }
+    for (backup, status) in finished.iter().filter(|(it, _)| phase(it) == BackupPhase::Succeeded) {
+        if summary.backups.iter().any(|stored| Some(&stored.id) == status.id.as_ref()) {
+            continue;
+        }
+        let message = "the backup is no longer in the cluster's repository".to_owned();
+        match is_own(backup) {
+            true => delete(client, backup).await?,
+            false => {
+                write(client, backup, MysqlBackupStatus { phase: BackupPhase::Expired, message, ..(*status).clone() })
+                    .await?
+            }
+        }
+    }
+    let rested = finished.last().is_none_or(|(_, last)| {
+        let pause = if last.phase == BackupPhase::Failed { RETRY_AFTER } else { REPEAT_AFTER };
+        last.completion_time.as_ref().is_none_or(|time| Timestamp::now().duration_since(time.0) >= pause)
+    });
+    if summary.need.is_some() && objects.queue().is_empty() && rested {
+        let (cluster_name, hash) =
+            (cluster.name_any(), digest(&json!([cluster.uid(), summary.revision, summary.backups])));
+        let metadata = pods::metadata(format!("{cluster_name}-auto-{hash}"), &cluster_name, cluster);
+        let spec = MysqlBackupSpec { cluster_name, verify: Verify::Start, keep: false, timeout: timeout() };
+        create(client, MysqlBackup { metadata, spec, status: None }, "").await?;
+    }
+    Ok(())
+}
+
+fn is_own(backup: &MysqlBackup) -> bool {
+    backup.labels().contains_key(LABEL_SCHEDULE)
+}
+
+async fn delete(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
+    let (api, name) = (api(client, backup), backup.name_any());
+    match Box::pin(call("delete a MysqlBackup", api.delete(&name, &DeleteParams::default()))).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(()),
+    }
+}

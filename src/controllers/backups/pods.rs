@@ -1,0 +1,227 @@
+//! Builds the archiver's Deployment and the Job of a backup. Performs no IO.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::{
+        apps::v1::{Deployment, DeploymentSpec},
+        batch::v1::{Job, JobSpec},
+        core::v1::{
+            Container, ContainerPort, EphemeralVolumeSource, LocalObjectReference, PersistentVolumeClaimSpec,
+            PersistentVolumeClaimTemplate, PodSecurityContext, PodSpec, PodTemplateSpec, Volume,
+            VolumeResourceRequirements,
+        },
+    },
+    apimachinery::pkg::{
+        api::resource::Quantity as KubernetesQuantity,
+        apis::meta::v1::{LabelSelector, ObjectMeta},
+    },
+};
+use kube::{Resource, ResourceExt};
+
+use super::repository;
+use crate::{
+    api::{
+        LABEL_CLUSTER, MysqlBackup, MysqlCluster,
+        mysql_backup::Verify,
+        mysql_cluster::{
+            Backup,
+            backup::archiver_name,
+            instances::{Resources, names, status::RevisionStatus},
+        },
+        quantity::Quantity,
+    },
+    backup::protocol::Sources,
+    controllers::instances::{InstanceSettings, containers},
+    core::instances::protocol::CONTROL_PORT,
+    k8s::jobs::{
+        self,
+        options::PodOptions,
+        pod::{mount, secret_volume, text, tmp},
+    },
+};
+
+/// Label on the pods of this controller: `archiver` or `backup`.
+pub(super) const LABEL_COMPONENT: &str = "mysql.baton.dev/component";
+/// Value of [`LABEL_COMPONENT`].
+pub(super) const ARCHIVER: &str = "archiver";
+/// Number of further attempts of a backup Job. Each starts from nothing.
+const RETRIES: i32 = 2;
+/// Time for which a failed Job keeps its logs and its volume, in seconds.
+const KEEP_S: i32 = 3600;
+
+/// The inputs of both kinds of pod.
+pub(super) struct Builder<'a> {
+    pub(super) cluster: &'a MysqlCluster,
+    pub(super) spec: &'a Backup,
+    pub(super) settings: &'a InstanceSettings,
+    /// The administrator's labels and annotations for Job pods.
+    pub(super) options: Option<&'a PodOptions>,
+}
+
+/// Returns the name of the Secret with which the operator and the pods authenticate each other.
+pub(super) fn secret_name(cluster: &str) -> String {
+    format!("{}-tls", archiver_name(cluster))
+}
+
+pub(super) fn job_name(backup: &MysqlBackup) -> String {
+    jobs::name(&backup.uid().unwrap_or_default(), &backup.name_any(), "backup")
+}
+
+/// Returns the metadata of an object of `cluster` that is deleted with `owner`.
+pub(super) fn metadata(name: String, cluster: &str, owner: &impl Resource<DynamicType = ()>) -> ObjectMeta {
+    let mut owners: Vec<_> = owner.controller_owner_ref(&()).into_iter().collect();
+    // Blocking the owner's deletion would need permission on its finalizers.
+    owners.iter_mut().for_each(|reference| reference.block_owner_deletion = None);
+    ObjectMeta {
+        name: Some(name),
+        namespace: owner.meta().namespace.clone(),
+        labels: Some([(LABEL_CLUSTER.to_owned(), cluster.to_owned())].into()),
+        owner_references: Some(owners),
+        ..ObjectMeta::default()
+    }
+}
+
+/// Checks whether an object was made for `owner`, and not by a user or for an earlier object of that name.
+pub(super) fn is_owned(object: &impl ResourceExt, owner: &impl ResourceExt) -> bool {
+    object.owner_references().iter().any(|reference| Some(&reference.uid) == owner.meta().uid.as_ref())
+}
+
+impl Builder<'_> {
+    pub(super) fn archiver(&self) -> Deployment {
+        let amounts =
+            |all: &[(&str, &str)]| all.iter().map(|(name, it)| ((*name).into(), Quantity((*it).into()))).collect();
+        // The driver holds a few copies of one event, and a row can have 1 GiB.
+        let resources = Resources {
+            requests: amounts(&[("cpu", "20m"), ("memory", "64Mi")]),
+            limits: amounts(&[("cpu", "2"), ("memory", "4Gi")]),
+        };
+        let container = Container {
+            name: ARCHIVER.to_owned(),
+            image: Some(self.settings.image.clone()),
+            image_pull_policy: self.settings.pull_policy.clone(),
+            args: Some(vec!["job".to_owned(), "archive".to_owned()]),
+            env: Some(vec![text("BATON_REPOSITORY_FILE", "/tmp/repository.json")]),
+            resources: Some(containers::resources(&resources)),
+            volume_mounts: Some(vec![mount("spool", "/var/spool/baton", true), mount("tmp", "/tmp", true)]),
+            ..Container::default()
+        };
+        let template = self.template(ARCHIVER, container, vec![containers::empty_dir("spool"), tmp()]);
+        let selector = LabelSelector { match_labels: Some(self.labels(ARCHIVER)), match_expressions: None };
+        let spec = DeploymentSpec {
+            replicas: Some(1),
+            revision_history_limit: Some(1),
+            selector,
+            template,
+            ..Default::default()
+        };
+        let name = self.cluster.name_any();
+        Deployment { metadata: metadata(archiver_name(&name), &name, self.cluster), spec, status: None }
+    }
+
+    pub(super) fn job(&self, backup: &MysqlBackup, sources: &Sources) -> Job {
+        let (image, resources) = (self.image(sources), self.spec.resources.clone());
+        let resources = resources.unwrap_or_else(containers::default_resources);
+        let rate_mib = self.spec.max_rate.as_ref().and_then(Quantity::amount).map_or(0, |rate| (rate >> 20).max(1));
+        let mut args =
+            vec![format!("--name={}", backup.name_any()), format!("--image={image}"), format!("--rate-mib={rate_mib}")];
+        args.extend(backup.spec.keep.then(|| "--keep".to_owned()));
+        args.extend((backup.spec.verify == Verify::Restore).then(|| "--test".to_owned()));
+        let container = Container {
+            name: names::CONTAINER.to_owned(),
+            image: Some(image),
+            command: Some(containers::command("backup")),
+            args: Some(args),
+            resources: Some(containers::resources(&resources)),
+            volume_mounts: Some(
+                containers::mounts().into_iter().chain([mount("data", "/var/lib/mysql", true)]).collect(),
+            ),
+            ..Container::default()
+        };
+        let mut template =
+            self.template("backup", container, containers::volumes().into_iter().chain([self.scratch()]).collect());
+        let pod = template.spec.get_or_insert_default();
+        pod.init_containers = Some(vec![containers::installer(self.settings, &resources)]);
+        pod.restart_policy = Some("Never".to_owned());
+        let spec = JobSpec {
+            active_deadline_seconds: Some(
+                (backup.spec.timeout.as_ms() / 1000).min(i32::MAX.unsigned_abs().into()).cast_signed(),
+            ),
+            backoff_limit: Some(RETRIES),
+            ttl_seconds_after_finished: Some(KEEP_S),
+            template,
+            ..JobSpec::default()
+        };
+        Job { metadata: metadata(job_name(backup), &self.cluster.name_any(), backup), spec: Some(spec), status: None }
+    }
+
+    fn labels(&self, component: &str) -> BTreeMap<String, String> {
+        [(LABEL_CLUSTER.to_owned(), self.cluster.name_any()), (LABEL_COMPONENT.to_owned(), component.to_owned())].into()
+    }
+
+    fn revisions(&self) -> &[RevisionStatus] {
+        let rollout = self.cluster.status.as_ref().and_then(|status| status.rollout.as_ref());
+        rollout.map(|rollout| rollout.revisions.as_slice()).unwrap_or_default()
+    }
+
+    /// Returns the image of the first donor that is an instance, because a clone needs the donor's release series.
+    fn image(&self, sources: &Sources) -> String {
+        let instances = self.cluster.status.as_ref().map(|status| status.instances.as_slice()).unwrap_or_default();
+        let of_donor = sources.replicas.iter().chain(&sources.primary).find_map(|donor| {
+            let instance = instances.iter().find(|it| it.address.as_ref() == Some(&donor.0.donor))?;
+            Some(&self.revisions().iter().find(|it| Some(&it.name) == instance.revision.as_ref())?.image)
+        });
+        let of_spec = self.cluster.spec.instances.as_ref().map(|instances| &instances.image);
+        self.spec.image.as_ref().or(of_donor).or(of_spec).cloned().unwrap_or_default()
+    }
+
+    /// Builds the volume for the copy, which is deleted with the pod.
+    fn scratch(&self) -> Volume {
+        let storage = self.cluster.spec.instances.as_ref().map(|instances| &instances.storage);
+        let largest = storage.map(|storage| storage.grow_to.as_ref().unwrap_or(&storage.size));
+        let Some(size) = self.spec.scratch.size.as_ref().or(largest) else { return containers::empty_dir("data") };
+        let requests = [("storage".to_owned(), KubernetesQuantity(size.0.clone()))].into();
+        let spec = PersistentVolumeClaimSpec {
+            access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
+            resources: Some(VolumeResourceRequirements { requests: Some(requests), limits: None }),
+            storage_class_name: self.spec.scratch.class_name.clone().or_else(|| storage?.class_name.clone()),
+            ..PersistentVolumeClaimSpec::default()
+        };
+        let template = PersistentVolumeClaimTemplate { metadata: None, spec };
+        let ephemeral = EphemeralVolumeSource { volume_claim_template: Some(template) };
+        Volume { name: "data".to_owned(), ephemeral: Some(ephemeral), ..Volume::default() }
+    }
+
+    /// Builds a pod that may run where the instances run, pulls images as they do, and has their user.
+    fn template(&self, component: &str, mut container: Container, mut volumes: Vec<Volume>) -> PodTemplateSpec {
+        let stored = self.revisions().last().and_then(|revision| revision.pod_template.as_deref());
+        let given =
+            stored.and_then(|text| serde_json::from_str::<PodTemplateSpec>(text).ok()?.spec).unwrap_or_default();
+        let port = ContainerPort { container_port: CONTROL_PORT.into(), ..ContainerPort::default() };
+        (container.ports, container.security_context) = (Some(vec![port]), Some(containers::context()));
+        container.termination_message_policy = Some("FallbackToLogsOnError".to_owned());
+        container.volume_mounts.get_or_insert_default().push(mount("manager-tls", "/etc/baton/manager-tls", false));
+        volumes.push(secret_volume("manager-tls", &secret_name(&self.cluster.name_any())));
+        let secrets = self.settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
+        let context = given.security_context.filter(|context| *context != PodSecurityContext::default());
+        let mut pod = PodSpec {
+            containers: vec![container],
+            volumes: Some(volumes),
+            image_pull_secrets: Some(given.image_pull_secrets.into_iter().flatten().chain(secrets).collect()),
+            node_selector: given.node_selector,
+            tolerations: given.tolerations,
+            security_context: context.or_else(|| Some(containers::pod_context(self.settings))),
+            automount_service_account_token: Some(false),
+            enable_service_links: Some(false),
+            ..PodSpec::default()
+        };
+        repository::add_access(&self.spec.repository, true, &mut pod);
+        let mut metadata = ObjectMeta { labels: Some(self.labels(component)), ..ObjectMeta::default() };
+        // Azure's webhook adds the identity only to pods with this label.
+        if self.spec.repository.azure.as_ref().is_some_and(|azure| azure.secret_name.is_none()) {
+            metadata.labels.get_or_insert_default().insert("azure.workload.identity/use".to_owned(), "true".to_owned());
+        }
+        self.options.inspect(|options| options.add_metadata(&mut metadata));
+        PodTemplateSpec { metadata: Some(metadata), spec: Some(pod) }
+    }
+}

@@ -1,0 +1,63 @@
+//! Converts the repository in a spec to its settings, and gives a pod access to it.
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, PodSpec, Secret, Volume};
+use kube::Api;
+
+use crate::{
+    api::mysql_cluster::backup::Repository,
+    backup::{
+        repository::Settings,
+        store::{Location, SECRET_KEYS},
+    },
+    core::instances::protocol::Password,
+    k8s::{
+        jobs::pod::mount,
+        secrets::{SecretError, fetch},
+    },
+};
+
+/// Mount path of a repository on a volume.
+const FOLDER: &str = "/repository";
+/// Key of the encryption Secret.
+const IDENTITY: &str = "identity";
+/// Maximum size of the values that are read from one Secret, in bytes.
+const SECRET_MAX: usize = 256 * 1024;
+
+/// Returns the settings, with the content of their Secrets. Pods get these from the operator and mount no Secret, so
+/// that a change takes effect within seconds and a missing Secret shows in a condition.
+pub(crate) async fn settings(secrets: &Api<Secret>, spec: &Repository) -> Result<Settings, SecretError> {
+    let (location, prefix, secret_name) = match (spec.s3.clone(), spec.gcs.clone(), spec.azure.clone()) {
+        (Some(it), ..) => {
+            (Location::S3 { bucket: it.bucket, endpoint: it.endpoint, region: it.region }, it.prefix, it.secret_name)
+        }
+        (_, Some(it), _) => (Location::Gcs(it.bucket), it.prefix, it.secret_name),
+        (.., Some(it)) => (Location::Azure { account: it.account, container: it.container }, it.prefix, it.secret_name),
+        _ => (Location::Directory(FOLDER.into()), spec.volume.as_ref().and_then(|it| it.prefix.clone()), None),
+    };
+    let mut settings = Settings { location, prefix: prefix.unwrap_or_default(), credentials: None, identity: None };
+    if let Some(name) = secret_name {
+        let secret = fetch(secrets, &name).await?.only(&SECRET_KEYS, SECRET_MAX)?;
+        settings.credentials = Some(secret.texts().map(|(key, value)| (key, Password(value))).collect());
+    }
+    if let Some(encryption) = &spec.encryption {
+        let key = fetch(secrets, &encryption.secret_name).await?.only(&[IDENTITY], SECRET_MAX)?.bytes(IDENTITY)?;
+        settings.identity = Some(Password(String::from_utf8_lossy(&key).into_owned()));
+    }
+    Ok(settings)
+}
+
+/// Adds the repository's ServiceAccount to a pod, and mounts its volume in the first container.
+pub(crate) fn add_access(spec: &Repository, writable: bool, pod: &mut PodSpec) {
+    pod.service_account_name = spec.service_account_name.clone().or(pod.service_account_name.take());
+    let Some(volume) = &spec.volume else { return };
+    let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };
+    let name = "repository";
+    pod.volumes.get_or_insert_default().push(Volume {
+        name: name.to_owned(),
+        persistent_volume_claim: Some(claim),
+        ..Volume::default()
+    });
+    if let Some(container) = pod.containers.first_mut() {
+        container.volume_mounts.get_or_insert_default().push(mount(name, FOLDER, writable));
+    }
+}

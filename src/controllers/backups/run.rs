@@ -1,0 +1,220 @@
+//! Runs one `MysqlBackup`: creates its Job, sends the Job's pod its assignment, and records the result.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Pod},
+    apimachinery::pkg::apis::meta::v1::Time,
+};
+use kube::{
+    Api, Client, ResourceExt,
+    api::{DeleteParams, PostParams},
+};
+
+use super::{
+    Problem, archiver, lifecycle,
+    objects::{is_finished, phase},
+    pods::{self, Builder},
+};
+use crate::{
+    api::{
+        MysqlBackup, MysqlBackupStatus,
+        mysql_backup::{BackupPhase, RestoreTest, TestResult},
+    },
+    backup::protocol::{ASSIGN, Assignment, BackupResult},
+    controllers::instances::{manager::Managers, observe::pod_problem},
+    core::model::id::ServerAddr,
+    k8s::{
+        cache::list_selected,
+        deadline::{CallError, call},
+        jobs::{Outcome, outcome},
+    },
+};
+
+/// Time after which a backup fails if no pod of its Job has started, so that the next one can run.
+const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+
+/// Everything that a Job needs from its cluster.
+pub(super) struct Context<'a> {
+    pub(super) builder: Builder<'a>,
+    pub(super) identity: &'a Managers,
+    pub(super) assignment: &'a Assignment,
+}
+
+/// One pod of the Job.
+#[derive(Debug, Default)]
+struct Attempt {
+    created: Option<Time>,
+    address: Option<ServerAddr>,
+    /// Reason why the pod does not start.
+    problem: Option<String>,
+    /// The termination message, or else the reason why the container ended.
+    ended: Option<String>,
+}
+
+impl Attempt {
+    fn of(pod: &Pod) -> Self {
+        let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+        let ended = containers.filter_map(|container| container.state.as_ref()?.terminated.as_ref()).next();
+        Self {
+            created: pod.creation_timestamp(),
+            address: archiver::address(pod),
+            problem: pod_problem(pod).map(|problem| problem.message),
+            ended: ended.and_then(|ended| ended.message.clone().or_else(|| ended.reason.clone())),
+        }
+    }
+
+    fn result(&self) -> Option<BackupResult> {
+        let text = self.ended.as_ref()?;
+        let crashed = |_| BackupResult { backup: Err(format!("the container ended: {}", text.trim())), test: None };
+        Some(serde_json::from_str(text).unwrap_or_else(crashed))
+    }
+}
+
+/// Advances the backup that is first in its cluster's queue. Returns its status if it has just finished.
+pub(super) async fn advance(
+    client: &Client,
+    cached: &MysqlBackup,
+    context: Result<&Context<'_>, &Problem>,
+) -> Result<Option<MysqlBackupStatus>, CallError> {
+    let namespace = cached.namespace().unwrap_or_default();
+    let (backups, jobs) =
+        (Api::<MysqlBackup>::namespaced(client.clone(), &namespace), Api::namespaced(client.clone(), &namespace));
+    // A stale object would get a second Job after its first was deleted.
+    let backup = Box::pin(call("read the MysqlBackup", backups.get_opt(&cached.name_any()))).await?;
+    let Some(backup) = backup.filter(|it| !is_finished(it) && it.metadata.deletion_timestamp.is_none()) else {
+        return Ok(None);
+    };
+    let (name, mut status) = (pods::job_name(&backup), backup.status.clone().unwrap_or_default());
+    status.history = status.history.or_else(|| Some(context.ok()?.assignment.history.id.clone()));
+    let job: Option<Job> = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
+    let mut keep_job = false;
+    (status.phase, status.message) = match &job {
+        Some(job) if pods::is_owned(job, &backup) => {
+            keep_job = matches!(outcome(job), Outcome::Failed(_));
+            Box::pin(observe(client, job, context.ok(), &mut status)).await?
+        }
+        Some(_) => (BackupPhase::Failed, format!("Job {name} exists and does not belong to this backup")),
+        None if phase(&backup) == BackupPhase::Running => (BackupPhase::Failed, format!("Job {name} was deleted")),
+        None => Box::pin(start(&jobs, &backup, context)).await?,
+    };
+    if status.phase != BackupPhase::Pending {
+        status.start_time.get_or_insert(Time(Timestamp::now()));
+    }
+    lifecycle::write(client, &backup, status.clone()).await?;
+    if matches!(status.phase, BackupPhase::Pending | BackupPhase::Running) {
+        return Ok(None);
+    }
+    // This frees the volume. If it fails, the Job's time to live does that.
+    if !keep_job && job.is_some_and(|job| pods::is_owned(&job, &backup)) {
+        drop(Box::pin(call("delete the backup's Job", jobs.delete(&name, &DeleteParams::background()))).await);
+    }
+    Ok(Some(status))
+}
+
+async fn start(
+    jobs: &Api<Job>,
+    backup: &MysqlBackup,
+    context: Result<&Context<'_>, &Problem>,
+) -> Result<(BackupPhase, String), CallError> {
+    let why = match context {
+        Err(problem) => problem.message.clone(),
+        Ok(context) if context.assignment.sources.primary.is_none() => "the cluster has no writable primary".to_owned(),
+        Ok(context) if context.assignment.sources.cloning => "a server is joining or being rebuilt".to_owned(),
+        Ok(context) => {
+            let job = context.builder.job(backup, &context.assignment.sources);
+            match Box::pin(call("create the backup's Job", jobs.create(&PostParams::default(), &job))).await {
+                Ok(_) => return Ok((BackupPhase::Running, "starting the Job".to_owned())),
+                Err(error) if error.is_refusal() && !error.is_already_exists() => error.to_string(),
+                Err(error) => return Err(error),
+            }
+        }
+    };
+    let waited = backup.creation_timestamp().map(|created| Timestamp::now().duration_since(created.0));
+    Ok(match waited.is_some_and(|waited| waited.as_millis() > backup.spec.timeout.as_ms().into()) {
+        true => (BackupPhase::Failed, format!("the backup could not start within spec.timeout: {why}")),
+        false => (BackupPhase::Pending, format!("waiting: {why}")),
+    })
+}
+
+/// Returns the phase and the message, and adds the Job's result to `status`.
+async fn observe(
+    client: &Client,
+    job: &Job,
+    context: Option<&Context<'_>>,
+    status: &mut MysqlBackupStatus,
+) -> Result<(BackupPhase, String), CallError> {
+    let api: Api<Pod> = Api::namespaced(client.clone(), &job.namespace().unwrap_or_default());
+    let selector = format!("batch.kubernetes.io/controller-uid={}", job.uid().unwrap_or_default());
+    let mut attempts = call("list the backup's pods", list_selected(&api, &selector, |pod| Attempt::of(&pod))).await?;
+    attempts.sort_by_key(|attempt| attempt.created.clone());
+    let result = attempts.iter().rev().find_map(Attempt::result);
+    if let Some(ended) = conclude(&outcome(job), result.as_ref(), status) {
+        return Ok(ended);
+    }
+    let newest = attempts.pop().unwrap_or_default();
+    let step = match (&newest.address, context) {
+        (Some(address), Some(context)) => context.identity.post(address, ASSIGN, context.assignment).await.ok(),
+        _ => None,
+    };
+    let step = step.or(newest.problem).unwrap_or_else(|| format!("waiting for the pod of Job {}", job.name_any()));
+    let age = job.creation_timestamp().map(|created| Timestamp::now().duration_since(created.0));
+    Ok(match result.map(|result| result.backup) {
+        Some(Err(why)) => (BackupPhase::Running, format!("{step} (an earlier attempt failed: {why})")),
+        _ if newest.address.is_none() && attempts.is_empty() && age > Some(START_TIMEOUT) && status.message == step => {
+            (BackupPhase::Failed, format!("the Job's pod did not start: {step}"))
+        }
+        _ => (BackupPhase::Running, step),
+    })
+}
+
+/// Returns the final phase and message, if there are any yet. Only a pod's own result makes a backup succeed.
+fn conclude(
+    job: &Outcome,
+    result: Option<&BackupResult>,
+    status: &mut MysqlBackupStatus,
+) -> Option<(BackupPhase, String)> {
+    let ended = match (result.map(|result| &result.backup), job) {
+        (Some(Ok(stored)), _) => {
+            (status.id, status.bytes) = (Some(stored.id.clone()), stored.bytes.try_into().ok());
+            (BackupPhase::Succeeded, format!("stored as {} ({} MiB)", stored.id, stored.bytes.div_ceil(1 << 20)))
+        }
+        (_, Outcome::Pending | Outcome::Running) => return None,
+        (Some(Err(why)), Outcome::Failed(job)) => (BackupPhase::Failed, format!("{why} ({job})")),
+        (None, Outcome::Failed(job)) => (BackupPhase::Failed, job.clone()),
+        (_, Outcome::Succeeded) => {
+            let message =
+                "the Job's pod was deleted with its result; status.backup of the cluster lists the stored backups";
+            (BackupPhase::Failed, message.to_owned())
+        }
+    };
+    status.test = result.and_then(|result| result.test.clone()).map(|test| RestoreTest {
+        result: if test.is_ok() { TestResult::Passed } else { TestResult::Failed },
+        time: Time(Timestamp::now()),
+        message: test.unwrap_or_else(|why| why),
+    });
+    Some(ended)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_succeeds_only_by_the_result_of_its_pod() {
+        let stored =
+            r#"{"backup":{"Ok":{"id":"b","name":"n","time":"2027-01-01T00:00:00Z","bytes":1}},"test":{"Err":"gap"}}"#;
+        let conclude = |job: Outcome, ended: Option<&str>| {
+            let (attempt, mut status) =
+                (Attempt { ended: ended.map(Into::into), ..Attempt::default() }, Default::default());
+            let phase = conclude(&job, attempt.result().as_ref(), &mut status).map(|(phase, _)| phase);
+            (phase, status.test.map(|test| test.result))
+        };
+        assert_eq!(conclude(Outcome::Running, Some(stored)), (Some(BackupPhase::Succeeded), Some(TestResult::Failed)));
+        assert_eq!(conclude(Outcome::Running, Some("OOMKilled")), (None, None));
+        for (job, ended) in
+            [(Outcome::Succeeded, None), (Outcome::Succeeded, Some("{}")), (Outcome::Failed("x".into()), None)]
+        {
+            assert_eq!(conclude(job, ended), (Some(BackupPhase::Failed), None));
+        }
+    }
+}

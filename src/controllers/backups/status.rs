@@ -1,0 +1,241 @@
+//! Renders `status.backup` and the conditions `Archiving` and `BackedUp`. Performs no IO.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Problem, objects::Objects, schedules};
+use crate::{
+    api::{
+        MysqlCluster, MysqlClusterStatus,
+        common::Truth,
+        mysql_backup::{BackupPhase, TestResult},
+        mysql_cluster::backup::{
+            ARCHIVING, BACKED_UP,
+            status::{BackupStatus, StoredBackup, TimeRange},
+        },
+    },
+    backup::{
+        Kind,
+        catalog::Range,
+        protocol::{ArchiveReport, Need, Summary},
+    },
+    controllers::instances::members::{CREATING, STOPPED},
+    k8s::conditions::{self, DesiredCondition, cut},
+};
+
+/// Lag that is allowed in addition to two intervals, in milliseconds.
+const LAG_MS: u64 = 20_000;
+/// Maximum number of backups in the status.
+const BACKUPS_MAX: usize = 64;
+/// Maximum length of a message or a GTID set, in bytes.
+const TEXT_MAX: usize = 2048;
+/// Reason of the `Archiving` condition while no backup leads to the end of the archive.
+pub(super) const GAP: &str = "Gap";
+
+fn is_own(kind: &str) -> bool {
+    [ARCHIVING, BACKED_UP].contains(&kind)
+}
+
+/// Checks whether the status has anything that this controller has written.
+pub(super) fn has_status(cluster: &MysqlCluster) -> bool {
+    cluster.status.as_ref().is_some_and(|it| it.backup.is_some() || it.conditions.iter().any(|it| is_own(&it.type_)))
+}
+
+/// Returns the status without this controller's parts.
+pub(super) fn cleared(status: &MysqlClusterStatus) -> MysqlClusterStatus {
+    let conditions = status.conditions.iter().filter(|condition| !is_own(&condition.type_)).cloned().collect();
+    MysqlClusterStatus { backup: None, conditions, ..status.clone() }
+}
+
+/// Returns the reason of `Ready` if the cluster has no primary because it is being created or is stopped.
+fn inactive(status: Option<&MysqlClusterStatus>) -> Option<&str> {
+    let ready = status.and_then(|status| status.conditions.iter().find(|condition| condition.type_ == "Ready"));
+    ready.map_or(Some(CREATING), |ready| Some(ready.reason.as_str()).filter(|it| [CREATING, STOPPED].contains(it)))
+}
+
+/// Evaluates the archiver's report.
+pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &Problem>) -> DesiredCondition {
+    let condition =
+        |truth, reason: &str, message: &str| DesiredCondition::new(ARCHIVING, truth, reason, cut(message, TEXT_MAX));
+    let report = match report {
+        Ok(report) => report,
+        Err(problem) => return condition(Truth::False, &problem.reason, &problem.message),
+    };
+    let interval_ms = cluster.spec.backup.as_ref().map_or(0, |spec| spec.archive.interval.as_ms());
+    let lags = report.lag_ms > 2 * interval_ms + LAG_MS;
+    match (&report.problem, inactive(cluster.status.as_ref())) {
+        (Some(error), inactive) if error.kind != Kind::SourceUnavailable || lags && inactive.is_none() => {
+            condition(Truth::False, &error.kind.to_string(), &error.message)
+        }
+        (_, Some(reason)) => condition(Truth::Unknown, reason, "the cluster has no primary"),
+        _ if lags => {
+            condition(Truth::False, "Lagging", "the archiver is behind the primary; check its log and its CPU")
+        }
+        _ if report.archived.is_none() || report.summary.is_none() => {
+            condition(Truth::Unknown, "Starting", "the archiver has not uploaded anything yet")
+        }
+        _ if report.summary.as_ref().is_some_and(|summary| summary.need == Some(Need::Gap)) => condition(
+            Truth::False,
+            GAP,
+            "the archive lacks transactions after the newest backup; later times can be restored once the next backup has succeeded",
+        ),
+        _ => condition(Truth::True, ARCHIVING, "new transactions reach the repository"),
+    }
+}
+
+/// The inputs of the status.
+pub(super) struct Rendering<'a> {
+    pub(super) history: &'a str,
+    pub(super) objects: &'a Objects,
+    /// The last report of this process, however old.
+    pub(super) report: Option<&'a ArchiveReport>,
+    /// The `Archiving` condition. `None` keeps the stored one.
+    pub(super) archiving: Option<&'a DesiredCondition>,
+    pub(super) now: Timestamp,
+}
+
+impl Rendering<'_> {
+    pub(super) fn status(&self, before: &MysqlClusterStatus, generation: Option<i64>) -> MysqlClusterStatus {
+        let mut status = before.clone();
+        let mut set = |wanted: &DesiredCondition| {
+            // The other writers have their own order, so a condition stays where it is.
+            let rendered = conditions::render(&before.conditions, std::slice::from_ref(wanted), generation, self.now);
+            match (status.conditions.iter_mut().find(|it| it.type_ == wanted.type_), rendered.into_iter().next()) {
+                (Some(stored), Some(new)) => *stored = new,
+                (_, new) => status.conditions.extend(new),
+            }
+        };
+        let current = match self.archiving {
+            Some(archiving) => archiving.truth == Truth::True,
+            None => before.conditions.iter().any(|it| it.type_ == ARCHIVING && it.status == Truth::True.as_str()),
+        };
+        let backup = self.backup(before.backup.clone().unwrap_or_default(), current);
+        self.archiving.into_iter().for_each(&mut set);
+        if self.objects.listed {
+            set(&self.backed_up(&backup, inactive(Some(before)).is_some()));
+        }
+        MysqlClusterStatus { backup: Some(backup), ..status }
+    }
+
+    fn summary(&self) -> Option<&Summary> {
+        self.report?.summary.as_ref()
+    }
+
+    /// `current` says whether the archive keeps up.
+    fn backup(&self, mut status: BackupStatus, current: bool) -> BackupStatus {
+        self.history.clone_into(&mut status.history);
+        let tests = self.objects.finished(self.history).into_iter().filter_map(|(_, it)| it.test.clone());
+        status.last_test = status.last_test.into_iter().chain(tests).max_by_key(|test| test.time.clone());
+        let Some(summary) = self.summary() else {
+            // The end of an open range is unknown here, and its start is a safe value.
+            for range in status.recoverable.iter_mut().filter(|_| !current) {
+                range.until.get_or_insert(range.from.clone());
+            }
+            return status;
+        };
+        let range = |(index, range): (usize, &Range)| {
+            let open = summary.open && index + 1 == summary.ranges.len();
+            let until =
+                self.report.and_then(|it| it.until).filter(|_| open).map_or(range.until, |it| it.max(range.until));
+            let Range { from, until } = Range { from: range.from, until }.seconds()?;
+            Some(TimeRange { from: Time(from), until: (!open || !current).then_some(Time(until)) })
+        };
+        let newest = summary.backups.iter().skip(summary.backups.len().saturating_sub(BACKUPS_MAX));
+        let backups = newest.map(|it| StoredBackup {
+            id: it.id.clone(),
+            name: it.name.clone(),
+            time: Time(Timestamp::from_second(it.time.as_second() + 1).unwrap_or(it.time)),
+            bytes: it.bytes.try_into().unwrap_or(i64::MAX),
+            problem: it.problem.clone(),
+        });
+        BackupStatus {
+            recoverable: summary.ranges.iter().enumerate().filter_map(range).collect(),
+            backups: backups.collect(),
+            void_gtids: (!summary.void.is_empty()).then(|| cut(&summary.void.to_string(), TEXT_MAX).to_owned()),
+            ..status
+        }
+    }
+
+    fn backed_up(&self, status: &BackupStatus, inactive: bool) -> DesiredCondition {
+        let finished = self.objects.finished(self.history);
+        let failed = finished.last().filter(|(_, last)| last.phase == BackupPhase::Failed);
+        let newest = status.backups.iter().rfind(|backup| backup.problem.is_none());
+        let late = newest.filter(|_| !inactive).and_then(|it| schedules::late(self.objects, it.time.0, self.now));
+        let test = status.last_test.as_ref().filter(|test| test.result == TestResult::Failed);
+        let (truth, reason, message) = match (failed, newest, late, test) {
+            (Some((backup, last)), ..) => {
+                let name = backup.metadata.name.as_deref().unwrap_or_default();
+                (Truth::False, "BackupFailed", format!("MysqlBackup {name} failed: {}", last.message))
+            }
+            (_, None, ..) if inactive => (Truth::Unknown, "NoBackup", "the cluster has no primary".to_owned()),
+            (_, None, ..) => {
+                (Truth::False, "NoBackup", "the repository has no usable backup of this cluster".to_owned())
+            }
+            (_, _, Some(late), _) => (Truth::False, "BackupLate", late),
+            (.., Some(test)) => (Truth::False, "RestoreTestFailed", test.message.clone()),
+            (_, Some(newest), ..) => (Truth::True, BACKED_UP, format!("the newest backup is {}", newest.id)),
+        };
+        let warnings = self.summary().into_iter().flat_map(|summary| summary.warnings.iter().cloned());
+        let message = [message].into_iter().chain(warnings).collect::<Vec<_>>().join("; ");
+        DesiredCondition::new(BACKED_UP, truth, reason, cut(&message, TEXT_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn cluster(ready: &str) -> MysqlCluster {
+        let since = "2027-01-01T00:00:00Z";
+        let ready =
+            json!({ "type": "Ready", "status": "True", "reason": ready, "message": "", "lastTransitionTime": since });
+        let spec = json!({ "backup": { "volume": { "claimName": "c" } } });
+        serde_json::from_value(json!({ "metadata": {}, "spec": spec, "status": { "conditions": [ready] } })).unwrap()
+    }
+
+    fn report(more: &Value) -> ArchiveReport {
+        let range = json!({ "from": "2027-01-01T00:00:00.5Z", "until": "2027-01-01T00:00:10Z" });
+        let backup = json!({ "id": "b", "name": "n", "time": "2027-01-01T00:00:00.5Z", "bytes": 1 });
+        let summary = json!({ "ranges": [range], "open": true, "backups": [backup] });
+        let mut report = json!({ "archived": "", "until": "2027-01-01T00:05:00.5Z", "summary": summary });
+        json_patch::merge(&mut report, more);
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn archiving_is_true_only_while_transactions_reach_the_repository() {
+        let problem = |kind: &str| json!({ "kind": kind, "message": "" });
+        for (ready, more, expected) in [
+            ("Up", json!({}), "True Archiving"),
+            ("Up", json!({ "problem": problem("SourceUnavailable"), "lagMs": 12_000 }), "True Archiving"),
+            ("Up", json!({ "problem": problem("SourceUnavailable"), "lagMs": 41_000 }), "False SourceUnavailable"),
+            ("Up", json!({ "lagMs": 41_000 }), "False Lagging"),
+            ("Up", json!({ "problem": problem("RepositoryUnavailable") }), "False RepositoryUnavailable"),
+            ("Up", json!({ "summary": { "need": "Gap" } }), "False Gap"),
+            ("Up", json!({ "archived": null }), "Unknown Starting"),
+            ("Stopped", json!({ "problem": problem("SourceUnavailable"), "lagMs": 41_000 }), "Unknown Stopped"),
+        ] {
+            let condition = archiving(&cluster(ready), Ok(&report(&more)));
+            assert_eq!(format!("{:?} {}", condition.truth, condition.reason), expected, "{more}");
+        }
+    }
+
+    #[test]
+    fn current_archive_changes_no_status_and_a_stalled_one_ends_its_range() {
+        let (cluster, objects) = (cluster("Up"), Objects { listed: true, ..Objects::default() });
+        let render = |before: &MysqlClusterStatus, more: Value| {
+            let report = report(&more);
+            let archiving = archiving(&cluster, Ok(&report));
+            let (report, archiving) = (Some(&report), Some(&archiving));
+            Rendering { history: "h", objects: &objects, report, archiving, now: Timestamp::now() }.status(before, None)
+        };
+        let first = render(cluster.status.as_ref().unwrap(), json!({}));
+        assert_eq!(json!(first.backup)["recoverable"], json!([{ "from": "2027-01-01T00:00:01Z" }]));
+        assert_eq!(render(&first, json!({ "until": "2027-01-01T00:09:00Z" })), first);
+        let stalled = render(&first, json!({ "lagMs": 99_000 }));
+        assert_eq!(json!(stalled.backup)["recoverable"][0]["until"], "2027-01-01T00:05:00Z");
+        assert_eq!(Some(cleared(&stalled)), cluster.status);
+    }
+}

@@ -1,0 +1,99 @@
+//! The parts of a pod that runs Baton's program in a MySQL image: an instance, a check or a backup. Performs no IO.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{
+        Container, EmptyDirVolumeSource, PodSecurityContext, ResourceRequirements, SecurityContext, Volume, VolumeMount,
+    },
+    apimachinery::pkg::api::resource::Quantity as KubernetesQuantity,
+};
+
+use super::InstanceSettings;
+use crate::{
+    api::{mysql_cluster::instances::Resources, quantity::Quantity},
+    k8s::jobs::pod::{mount, restricted_container_context, restricted_pod_context},
+};
+
+/// User and group of `mysql` in the official image.
+const USER: i64 = 999;
+const PROGRAM_FOLDER: &str = "/baton";
+
+/// Builds the init container that copies the program from the operator's image. `main` has the resources of the main
+/// container.
+pub(crate) fn installer(settings: &InstanceSettings, main: &Resources) -> Container {
+    // With the limits of the main container, the pod keeps its QoS class and needs no additional quota.
+    let limited = !main.limits.is_empty();
+    Container {
+        name: "install-manager".to_owned(),
+        image: Some(settings.image.clone()),
+        image_pull_policy: settings.pull_policy.clone(),
+        args: Some(["instance", "install", PROGRAM_FOLDER].map(str::to_owned).into()),
+        resources: Some(if limited { resources(main) } else { small_resources() }),
+        security_context: Some(context()),
+        volume_mounts: Some(vec![mount("baton", PROGRAM_FOLDER, true)]),
+        termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+        ..Container::default()
+    }
+}
+
+pub(crate) fn empty_dir(name: &str) -> Volume {
+    Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Volume::default() }
+}
+
+/// Returns the volumes for the program, its sockets and temporary files.
+pub(crate) fn volumes() -> [Volume; 3] {
+    ["baton", "run", "tmp"].map(empty_dir)
+}
+
+/// Returns the mounts of [`volumes`] in the main container.
+pub(crate) fn mounts() -> [VolumeMount; 3] {
+    [mount("baton", PROGRAM_FOLDER, false), mount("run", "/run/baton", true), mount("tmp", "/tmp", true)]
+}
+
+pub(crate) fn pod_context(settings: &InstanceSettings) -> PodSecurityContext {
+    let user = Some(USER).filter(|_| !settings.platform_user);
+    PodSecurityContext {
+        run_as_user: user,
+        run_as_group: user,
+        fs_group: user,
+        fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+        ..restricted_pod_context()
+    }
+}
+
+/// Returns the command `baton instance SUBCOMMAND`. A dynamically linked program brings its own loader and libraries, because the
+/// MySQL image may have others.
+pub(crate) fn command(subcommand: &str) -> Vec<String> {
+    let program = match cfg!(target_feature = "crt-static") {
+        true => vec!["/baton/baton"],
+        false => vec!["/baton/ld.so", "--library-path", "/baton/lib", "/baton/baton"],
+    };
+    program.into_iter().chain(["instance", subcommand]).map(str::to_owned).collect()
+}
+
+pub(crate) fn context() -> SecurityContext {
+    SecurityContext { read_only_root_filesystem: Some(true), ..restricted_container_context() }
+}
+
+pub(crate) fn resources(given: &Resources) -> ResourceRequirements {
+    let convert = |all: &BTreeMap<String, Quantity>| {
+        Some(all.iter().map(|(name, amount)| (name.clone(), KubernetesQuantity(amount.0.clone()))).collect())
+    };
+    ResourceRequirements { requests: convert(&given.requests), limits: convert(&given.limits), claims: None }
+}
+
+/// Returns the resources of a short-lived container. It has limits, because a quota can require them.
+pub(crate) fn small_resources() -> ResourceRequirements {
+    let amounts = |cpu: &str, memory: &str| {
+        [("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())))
+    };
+    resources(&Resources { requests: amounts("50m", "64Mi").into(), limits: amounts("1", "512Mi").into() })
+}
+
+/// Returns the resources of a container with `mysqld` whose spec names none.
+pub(crate) fn default_resources() -> Resources {
+    let requests =
+        [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
+    Resources { requests: requests.into(), ..Resources::default() }
+}

@@ -1,0 +1,173 @@
+//! Backups and restores on real pods, with a real S3 service.
+
+use std::net::Ipv4Addr;
+
+use baton::testing::storage::{KEY, KEY_ID, Storage};
+use serde_json::{Value, json};
+
+use crate::fixture::{
+    API_VERSION, Cluster, OPERATOR_NAMESPACE,
+    commands::{RUNTIME, attempt, path, run},
+    condition, ensure, holds, items, small_spec, text, until,
+};
+
+/// The node's address, as in `dev/kubernetes/cluster.sh`.
+const NODE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+
+/// Runs `kubectl baton`.
+fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
+    attempt(env!("CARGO_BIN_EXE_baton"), &[&["kubectl", "--namespace", &cluster.namespace], words].concat(), "")
+}
+
+/// Creates the Secrets of the repository, and returns its part of a spec.
+fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Value {
+    let identity = std::fs::read_to_string(path("crates/baton-backup/tests/format-1/key.txt")).unwrap();
+    let s3 =
+        json!({ "access-key-id": KEY_ID, "secret-access-key": secret_key, "ca.crt": storage.certificate().unwrap() });
+    for (name, data) in [("s3", s3), ("backup-key", json!({ "identity": identity }))] {
+        cluster
+            .apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data }));
+    }
+    let endpoint = format!("https://{NODE}:{}", storage.port());
+    let s3 = json!({ "bucket": "backups", "prefix": "shop", "endpoint": endpoint, "secretName": "s3" });
+    json!({ "s3": s3, "encryption": { "secretName": "backup-key" } })
+}
+
+fn wait_for_reason(cluster: &Cluster, kind: &str, reason: &str) -> String {
+    text(&condition(&cluster.wait(reason, |it| condition(it, kind)["reason"] == reason), kind)["message"])
+}
+
+/// Waits until the `DROP` of a table is archived, and returns its GTID.
+fn find_drop(cluster: &Cluster, name: &str) -> String {
+    let found = until("the archived DROP", || plugin(cluster, &["find-drop", "shop", name]));
+    println!("   {found}");
+    found.split(' ').next().unwrap().to_owned()
+}
+
+#[test]
+fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
+    let storage = RUNTIME.block_on(Storage::start_at(NODE)).unwrap();
+    storage.bucket("backups").unwrap();
+    let cluster = Cluster::start("backups", &json!({}));
+    cluster.case("wrong credentials show in a condition, and commits continue");
+    let mut backup = repository(&cluster, &storage, "wrong");
+    backup["archive"] = json!({ "interval": "2s" });
+    cluster.patch(&json!({ "backup": backup }));
+    assert!(wait_for_reason(&cluster, "Archiving", "RepositoryUnavailable").contains("SignatureDoesNotMatch"));
+    cluster.writes();
+
+    cluster.case("the first backup starts by itself, and survives the loss of its pod and of the operator");
+    repository(&cluster, &storage, KEY);
+    until("the clone", || {
+        let messages: Vec<_> =
+            cluster.list("mysqlbackups").iter().map(|it| it["status"]["message"].to_string()).collect();
+        ensure(messages.iter().any(|it| it.contains("temporary server") || it.contains("cloning")), messages.concat())
+    });
+    cluster.kubectl(&["delete", "pods", "--selector=mysql.baton.dev/component=backup", "--wait=false"]);
+    run("kubectl", &["--namespace", OPERATOR_NAMESPACE, "delete", "pods", "--all", "--wait=false"], "");
+    let is_protected = |it: &Value| {
+        let ranges = items(&it["status"]["backup"]["recoverable"]);
+        holds(it, "BackedUp") && holds(it, "Archiving") && ranges.len() == 1 && ranges[0]["until"].is_null()
+    };
+    cluster.wait("an open range", is_protected);
+    schedules_a_restore_test(&cluster);
+
+    for round in ["first", "second"] {
+        cluster.case(&format!("the {round} failover"));
+        cluster.kubectl(&[
+            "annotate",
+            "mysqlfailovers",
+            "--all",
+            "--overwrite",
+            "mysql.baton.dev/acknowledged-by=test",
+        ]);
+        cluster.crash_primary();
+        cluster.kubectl(&["delete", "pods", "--selector=mysql.baton.dev/component=archiver", "--wait=false"]);
+        cluster.settle();
+    }
+    cluster.wait("the same range", is_protected);
+
+    cluster.case("drop the table, and find the transaction");
+    cluster.writes();
+    cluster.stop_writers();
+    cluster.sql(&cluster.primary(), "DROP TABLE app.writes");
+    let drop = find_drop(&cluster, "app.writes");
+    println!("{}", plugin(&cluster, &["status", "shop"]).unwrap());
+    let load = cluster.take_load();
+    cluster.kubectl(&["delete", "namespace", &cluster.namespace]);
+
+    let cluster = Cluster::namespace("restored");
+    cluster.case("a time before the first backup is refused with the ranges");
+    let mut spec = small_spec(&json!({}));
+    (spec["restore"], spec["backup"]) = (repository(&cluster, &storage, KEY), backup);
+    spec["restore"]["to"] = json!({ "time": "2020-01-01T00:00:00Z" });
+    cluster.create(&spec);
+    assert!(cluster.reason("RestoreFailed").contains("cannot be restored; restorable times: 20"));
+    assert!(cluster.status()["primary"].is_null());
+
+    cluster.case("restore to just before the drop");
+    cluster.patch(&json!({ "restore": { "to": { "time": null, "beforeGtid": drop } } }));
+    cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
+    cluster.settle();
+    cluster.give_load(load);
+    cluster.assert_no_row_is_lost();
+    cluster.start_writers();
+    cluster.wait("a history of its own", is_protected);
+    assert_eq!(std::fs::read_dir(storage.bucket("backups").unwrap().join("shop")).unwrap().count(), 2);
+}
+
+fn schedules_a_restore_test(cluster: &Cluster) {
+    cluster.case("invalid schedules, and a scheduled restore test");
+    let schedule = |expression: &str| {
+        let spec = json!({ "clusterName": "shop", "schedule": expression, "verify": "Restore" });
+        json!({ "apiVersion": API_VERSION, "kind": "MysqlBackupSchedule", "metadata": { "name": "often" }, "spec": spec })
+    };
+    cluster.apply(&schedule("61 * * * *"));
+    until("the schedule's problem", || {
+        let found = cluster.get("mysqlbackupschedules", "often")?;
+        ensure(condition(&found, "Stalled")["reason"] == "InvalidSchedule", found["status"].to_string())
+    });
+    assert!(wait_for_reason(cluster, "BackedUp", "BackupLate").contains("spec.schedule is invalid"));
+    cluster.apply(&schedule("* * * * *"));
+    until("the scheduled backup", || ensure(cluster.list("mysqlbackups").len() == 2, "it does not exist"));
+    cluster.kubectl(&["patch", "mysqlbackupschedule", "often", "--type=merge", r#"--patch={"spec":{"suspend":true}}"#]);
+    let tested = cluster.wait("the restore test", |it| it["status"]["backup"]["lastTest"].is_object());
+    assert_eq!(tested["status"]["backup"]["lastTest"]["result"], "Passed", "{}", tested["status"]["backup"]);
+    println!("{}", cluster.kubectl(&["get", "mysqlbackups,mysqlbackupschedules"]));
+}
+
+#[test]
+fn existing_servers_are_backed_up_to_a_volume_and_restored_by_the_plugin() {
+    let cluster = Cluster::namespace("volume");
+    cluster.case("back up servers that Baton does not run");
+    crate::adoption::start_outside_servers(&cluster, "Relaxed");
+    cluster.start_writers();
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
+    let retention = json!({ "window": "0s", "minBackups": 1 });
+    let backup =
+        json!({ "volume": { "claimName": "backups" }, "image": crate::fixture::MYSQL_9_7, "retention": retention });
+    cluster.patch(&json!({ "backup": backup }));
+    let first = cluster.wait("the first backup", |it| holds(it, "BackedUp"))["status"]["backup"]["backups"].take();
+
+    cluster.case("a second backup expires the first");
+    cluster.writes();
+    cluster.stop_writers();
+    println!("{}", plugin(&cluster, &["backup", "shop"]).unwrap());
+    cluster.wait("the retention", |it| {
+        let backups = items(&it["status"]["backup"]["backups"]);
+        backups.len() == 1 && backups[0] != first[0]
+    });
+    until("the removal of its MysqlBackup", || ensure(cluster.list("mysqlbackups").len() == 1, "it exists"));
+
+    cluster.case("restore into a new cluster");
+    println!("{}", plugin(&cluster, &["restore", "shop", "copy", "--count=1", "--size=1Gi"]).unwrap());
+    let (confirmed, _) = cluster.count_rows();
+    let restored: u64 = cluster.sql("copy-1", "SELECT COUNT(*) FROM app.writes").parse().unwrap();
+    assert!(confirmed > 0 && restored >= confirmed, "{restored} of {confirmed}");
+
+    cluster.case("removing spec.backup removes the archiver and the status");
+    cluster.patch(&json!({ "backup": null }));
+    cluster.wait("no backup status", |it| it["status"]["backup"].is_null());
+    assert!(cluster.try_kubectl(&["get", "deployment", "shop-archiver"]).is_err());
+}
