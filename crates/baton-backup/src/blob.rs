@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Size of a part that this version writes, in bytes.
-const PART: usize = 8 << 20;
+pub(crate) const PART: usize = 8 << 20;
 /// Largest part that is read, in bytes.
 const PART_MAX: u64 = 64 << 20;
 /// Number of parts that are transferred at the same time.

@@ -103,8 +103,13 @@ impl Catalog {
     /// Returns why restores do not use a backup, unless it is named.
     #[must_use]
     pub fn problem(&self, entry: &Entry) -> Option<String> {
-        let lost = self.void().since(entry.manifest.timeline).intersect(&entry.manifest.gtids);
-        let lost = (!lost.is_empty()).then(|| "it has transactions that a later failover has lost".to_owned());
+        let backup = &entry.manifest;
+        let void = self.void().since(backup.timeline).intersect(&backup.gtids);
+        // A failover can also lose transactions of a backup before they are archived.
+        let later = self.spans.iter().filter(|span| span.end.epoch > backup.epoch);
+        let mut starts = later.filter_map(|span| span.end.start.as_ref()).filter(|start| start.time > backup.time);
+        let lost = !void.is_empty() || starts.any(|start| !start.gtids.contains(&backup.gtids));
+        let lost = lost.then(|| "it has transactions that a later failover has lost".to_owned());
         entry.flaw.clone().or(lost)
     }
 

@@ -99,7 +99,7 @@ pub struct Backup {
 /// A moment in the life of the cluster, as the archiver has followed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// The last used sequence number. Segments with consecutive numbers have no gap, void or new key between them.
+    /// The last used sequence number. Segments with consecutive numbers have no gap, void, new epoch or new key between them.
     pub sequence: u64,
     /// The primary's transactions at this moment, including those before the archive began and those in its gaps.
     pub gtids: GtidSet,
@@ -112,6 +112,18 @@ pub struct Position {
     /// The archived transactions that each lossy failover has lost. An entry applies to what was written before it, so
     /// the length of this list is called the timeline.
     pub void: Vec<GtidSet>,
+    /// The archiver's first sight of the primary in this epoch.
+    #[serde(default)]
+    pub start: Option<EpochStart>,
+}
+
+/// The state of a new primary. It shows what a failover has lost even if the same GTIDs are used again later.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EpochStart {
+    /// Time on the primary's clock.
+    pub time: Timestamp,
+    /// The primary's transactions.
+    pub gtids: GtidSet,
 }
 
 /// The end of the archive. It is overwritten at every interval, also while the cluster is idle.

@@ -10,6 +10,7 @@ use futures::TryStreamExt;
 
 use crate::{
     Kind, Result,
+    blob::PART,
     catalog::{Catalog, Entry, Span, Void},
     format::{self, BACKUPS, Backup, Head, MANIFEST, Position, SEGMENTS, Segment},
     repository::Repository,
@@ -23,6 +24,16 @@ const DAMAGE_MAX: usize = 1000;
 struct Listed {
     has_manifest: bool,
     part_bytes: u64,
+    /// Number and size of the last part.
+    last_part: (u64, u64),
+}
+
+impl Listed {
+    /// Checks whether the parts look complete: all are full, except the last.
+    fn is_regular(&self) -> bool {
+        let ((number, bytes), full) = (self.last_part, PART as u64);
+        (1..full).contains(&bytes) && self.part_bytes - bytes == number.saturating_sub(1).saturating_mul(full)
+    }
 }
 
 /// Reads the end of the archive. Returns `None` if the archiver has never run.
@@ -46,8 +57,13 @@ pub async fn load(repository: &Repository) -> Result<Catalog> {
         add_backup(repository, &mut catalog, id, &listed).await?;
     }
     catalog.backups.sort_by_key(|entry| entry.manifest.time);
-    let complete = segments.into_iter().filter(|(_, listed)| listed.has_manifest && listed.part_bytes > 0);
-    for names in consecutive(complete.map(|(name, _)| name).collect()) {
+    let mut complete = Vec::new();
+    for (name, listed) in segments.into_iter().filter(|(_, listed)| listed.has_manifest && listed.part_bytes > 0) {
+        if listed.is_regular() || has_all_parts(repository, &mut catalog, &name, &listed).await? {
+            complete.push(name);
+        }
+    }
+    for names in consecutive(complete) {
         add_span(repository, &mut catalog, &names).await?;
     }
     catalog.spans.extend(head.map(|end| Span { names: Vec::new(), after: end.gtids.clone(), end, flaw: None }));
@@ -91,9 +107,17 @@ async fn list(repository: &Repository) -> Result<(BTreeMap<String, Listed>, BTre
             _ => continue,
         };
         listed.has_manifest |= is_manifest;
-        listed.part_bytes += if is_manifest { 0 } else { bytes };
+        if let Some(number) = name.rsplit_once('.').and_then(|(_, number)| number.parse().ok()) {
+            (listed.part_bytes, listed.last_part) = (listed.part_bytes + bytes, listed.last_part.max((number, bytes)));
+        }
     }
     Ok((backups, segments))
+}
+
+/// Compares the listed parts of a segment with its manifest.
+async fn has_all_parts(repository: &Repository, catalog: &mut Catalog, name: &str, listed: &Listed) -> Result<bool> {
+    let segment = repository.read::<Segment>(&format::segment_manifest(name)).await;
+    Ok(noting_damage(segment, catalog)?.flatten().is_some_and(|segment| listed.part_bytes >= segment.data.bytes()))
 }
 
 /// Groups sorted names by consecutive sequence numbers. A number that occurs twice comes from two archivers or two

@@ -1,8 +1,10 @@
 //! Deletes what retention has expired.
 
+use jiff::Timestamp;
+
 use crate::{
     Result,
-    catalog::Catalog,
+    catalog::{Catalog, Void},
     format::{self, BACKUPS, MANIFEST, SEGMENTS},
     inventory,
     repository::Repository,
@@ -11,7 +13,7 @@ use crate::{
 
 /// Deletes expired backups and segments. Returns whether there were any. An interrupted call can be repeated.
 pub(crate) async fn run(repository: &Repository, catalog: &Catalog, retention: Retention) -> Result<bool> {
-    let Some(expired) = retention.expired(catalog) else { return Ok(false) };
+    let Some(expired) = retention.expired(catalog, Timestamp::now()) else { return Ok(false) };
     for id in &expired.backups {
         let directory = format!("{BACKUPS}/{id}");
         repository.delete(&directory, |name| name == MANIFEST).await?;
@@ -19,8 +21,10 @@ pub(crate) async fn run(repository: &Repository, catalog: &Catalog, retention: R
         tracing::info!(id, "deleted an expired or unfinished backup");
     }
     // A segment that is being uploaded has a higher number than the end of the archive.
-    let (void, mut first_kept) = (catalog.void(), catalog.end().map_or(0, |end| end.sequence.saturating_add(1)));
+    let mut first_kept = catalog.end().map_or(0, |end| end.sequence.saturating_add(1));
     for span in &catalog.spans {
+        // Void transactions stay for the whole window, because the archive may be their only copy.
+        let void = if span.end.until < expired.oldest { catalog.void() } else { Void::default() };
         let needed = inventory::beyond(repository, span, &void, &expired.transactions).await?;
         first_kept = needed.first().and_then(|name| format::sequence(name)).map_or(first_kept, |it| it.min(first_kept));
     }

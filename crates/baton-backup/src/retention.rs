@@ -23,16 +23,18 @@ pub(crate) struct Expired {
     pub(crate) backups: Vec<String>,
     /// The transactions that every backup of the window has, so that no restore reads them from the archive.
     pub(crate) transactions: GtidSet,
+    /// The earliest time that must stay restorable.
+    pub(crate) oldest: Timestamp,
 }
 
 impl Retention {
     /// Returns `None` if there is no usable backup. The window ends at the newest one and not at the present, so nothing
-    /// expires while backups fail.
-    pub(crate) fn expired(self, catalog: &Catalog) -> Option<Expired> {
+    /// expires while backups fail. It ends at `now` if a wrong clock has dated that backup in the future.
+    pub(crate) fn expired(self, catalog: &Catalog, now: Timestamp) -> Option<Expired> {
         let reaches = catalog.reaches();
         let newest = reaches.last()?.backup;
         let window = SignedDuration::from_millis(self.window_ms.try_into().unwrap_or(i64::MAX));
-        let start = newest.time.checked_sub(window).unwrap_or(Timestamp::MIN);
+        let start = newest.time.min(now).checked_sub(window).unwrap_or(Timestamp::MIN);
         // The first moments of the window need an earlier backup: the one that gets furthest.
         let earlier = reaches.iter().filter(|reach| reach.backup.time <= start);
         let base = earlier.max_by_key(|reach| (reach.range.map(|range| range.until), reach.backup.time));
@@ -52,6 +54,7 @@ impl Retention {
                 .cloned()
                 .collect(),
             transactions: kept.iter().fold(newest.gtids.clone(), |common, backup| common.intersect(&backup.gtids)),
+            oldest,
         })
     }
 }

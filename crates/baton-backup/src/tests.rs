@@ -39,5 +39,13 @@ fn backup(second: i64, gtids: &str) -> Backup {
 }
 
 fn position(sequence: u64, gtids: &str, until: i64) -> Position {
-    Position { sequence, gtids: set(gtids), until: at(until), epoch: 1, version: "8.4.2".into(), void: Vec::new() }
+    Position {
+        sequence,
+        gtids: set(gtids),
+        until: at(until),
+        epoch: 1,
+        version: "8.4.2".into(),
+        void: Vec::new(),
+        start: None,
+    }
 }

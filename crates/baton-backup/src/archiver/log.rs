@@ -7,7 +7,7 @@ use super::spool::Spool;
 use crate::{
     Result,
     catalog::Catalog,
-    format::{self, FORMAT, Head, Position, Segment},
+    format::{self, EpochStart, FORMAT, Head, Position, Segment},
     repository::Repository,
 };
 
@@ -30,7 +30,7 @@ impl Log {
         let gtids = catalog.end().map_or_else(start, |end| void.surviving(end));
         let attempted = catalog.spans.iter().fold(gtids.clone(), |all, span| all.union(&void.surviving(&span.end)));
         let (sequence, until) = catalog.end().map(|end| (end.sequence, end.until)).unwrap_or_default();
-        let position = Position { sequence, gtids, until, epoch: 0, version: String::new(), void: void.0 };
+        let position = Position { sequence, gtids, until, epoch: 0, version: String::new(), void: void.0, start: None };
         let mut log = Self { position, attempted, broken: false };
         // The key may have changed.
         log.end_span();
@@ -42,6 +42,17 @@ impl Log {
     fn end_span(&mut self) {
         self.position.sequence += 2;
         self.broken = true;
+    }
+
+    /// Records the primary's state if its epoch is new. The sequence skips a number, because readers see only the last
+    /// position of a span.
+    pub(super) fn enter(&mut self, epoch: u64, time: Timestamp, executed: &GtidSet) {
+        let position = &mut self.position;
+        if position.start.is_some() && position.epoch == epoch {
+            return;
+        }
+        position.sequence += if position.start.is_some() { 2 } else { 0 };
+        (position.epoch, position.start) = (epoch, Some(EpochStart { time, gtids: executed.clone() }));
     }
 
     /// Marks the archived transactions that the writable primary lacks as void. Returns whether there are any.

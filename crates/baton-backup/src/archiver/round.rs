@@ -7,7 +7,7 @@ use baton_mysql::binlog::{
     follow::{Follower, Position, Source},
     transactions::{Format, Piece, Transaction},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::{Instant, sleep};
 
 use super::{Archiver, log::Log, spool::Spool};
@@ -21,6 +21,9 @@ use crate::{
 const GAP_DELAY: Duration = Duration::from_secs(60);
 /// Interval and number of the checks whether a transaction that was read early has been confirmed.
 const CONFIRM: (Duration, u32) = (Duration::from_millis(100), 50);
+/// Time by which the primary's clock is believed to be ahead of the archiver's. The end of the archive never goes back,
+/// so one wrong reading would make future times seem restorable.
+const AHEAD_MAX: SignedDuration = SignedDuration::from_mins(1);
 
 /// The state that rounds share.
 pub(super) struct Rounds<'a> {
@@ -73,7 +76,9 @@ impl<'a> Rounds<'a> {
         };
         let seen = primary.seen.clone();
         let now = Timestamp::from_microsecond(seen.now_us).unwrap_or_default();
-        (log.position.epoch, log.position.version) = (assignment.sources.epoch, primary.session.version().to_string());
+        log.enter(assignment.sources.epoch, now, &seen.executed);
+        log.position.version = primary.session.version().to_string();
+        let now = now.min(Timestamp::now() + AHEAD_MAX);
         let mut stream = self.stream.take().filter(|stream| stream.server == *server);
         let mut copy = Copy { archiver: self.archiver, repository: self.repository, log, primary: &mut primary, now };
         if copy.log.void_lost(&seen.executed) {

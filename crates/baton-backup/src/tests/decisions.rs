@@ -7,7 +7,7 @@ use crate::{
     Kind,
     catalog::{Catalog, Entry, Span},
     cut::{Cutter, Verdict},
-    format::{Blob, FORMAT, Segment},
+    format::{Blob, EpochStart, FORMAT, Segment},
     plan::Target,
     retention::Retention,
 };
@@ -102,7 +102,11 @@ fn backup_with_lost_transactions_is_used_only_by_name() {
     let archived = catalog(&[(10, "1-10"), (20, "1-20")], vec![span("1-5", "1-20", 20), new_primary()]);
     // Here the failover came before the archiver had transactions 19 and 20.
     let unarchived = catalog(&[(10, "1-10"), (20, "1-20")], vec![span("1-5", "1-18:25-30", 30)]);
-    for catalog in [archived, unarchived] {
+    // Here their GTIDs were later filled with empty transactions.
+    let mut filled = span("1-18", "1-30", 30);
+    (filled.end.epoch, filled.end.start) = (2, Some(EpochStart { time: at(21), gtids: set("1-18") }));
+    let filled = catalog(&[(10, "1-10"), (20, "1-20")], vec![span("1-5", "1-18", 18), filled]);
+    for catalog in [archived, unarchived, filled] {
         assert_eq!(ranges(&catalog), [(10, 30)]);
         for target in [Target::Latest, Target::Time(at(25)), Target::Before(set("26"))] {
             assert_eq!(ways(&catalog, &target), "b010");
@@ -172,7 +176,8 @@ fn retention_keeps_every_moment_of_the_window_restorable() {
     );
     catalog.unfinished = vec!["b035".into(), "b045".into()];
     let expired = |catalog: &Catalog, window_s: u64, min_backups| {
-        let expired = Retention { window_ms: window_s.saturating_mul(1000), min_backups }.expired(catalog).unwrap();
+        let expired =
+            Retention { window_ms: window_s.saturating_mul(1000), min_backups }.expired(catalog, at(50)).unwrap();
         (expired.backups.join(" "), expired.transactions)
     };
     assert_eq!(expired(&catalog, 15, 1), ("b010 b035".into(), set("1-20")));
@@ -180,10 +185,14 @@ fn retention_keeps_every_moment_of_the_window_restorable() {
     assert_eq!(expired(&catalog, 0, 3), ("b010 b035".into(), set("1-20")));
     assert_eq!(expired(&catalog, u64::MAX, 1), ("b035".into(), set("1-10")));
 
+    let mut wrong_clock = catalog.clone();
+    wrong_clock.backups[3].manifest.time = at(1_000_000);
+    assert_eq!(expired(&wrong_clock, 25, 1), ("b010 b035".into(), set("1-20")));
+
     catalog.backups[0].manifest.keep = true;
     assert_eq!(expired(&catalog, 15, 1), ("b035".into(), set("1-20")));
     catalog.backups[1].flaw = Some("damaged".into());
     assert_eq!(expired(&catalog, 15, 1), ("b035".into(), set("1-10")), "an unusable backup is no base");
     catalog.backups.iter_mut().for_each(|entry| entry.flaw = Some("damaged".into()));
-    assert_eq!(Retention { window_ms: 0, min_backups: 1 }.expired(&catalog), None);
+    assert_eq!(Retention { window_ms: 0, min_backups: 1 }.expired(&catalog, at(50)), None);
 }

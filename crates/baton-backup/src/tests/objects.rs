@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::{at, backup, position, set};
 use crate::{
     Kind, Progress, data,
-    format::{self, Backup, FORMAT, Head, History, Segment},
+    format::{self, Backup, FORMAT, Head, History, Position, Segment},
     inventory,
     plan::Target,
     prune,
@@ -28,10 +28,26 @@ fn open(folder: &Path, identity: Option<&str>) -> Repository {
     Repository::open(&Settings { location, prefix: "p".into(), credentials: None, identity }).unwrap()
 }
 
+/// Returns content that cannot be compressed.
+fn noise(bytes: usize) -> Vec<u8> {
+    (0..bytes / 32).flat_map(|index| Sha256::digest(index.to_le_bytes())).collect()
+}
+
+/// Stores segment N, which has the transactions up to 5 * N. Returns the start of the names of its parts.
+async fn store_segment(repository: &Repository, sequence: u32, bytes: usize) -> String {
+    let (name, last) = (format::segment_name(sequence.into()), sequence * 5);
+    let stem = format::segment_stem(&name);
+    let data = repository.write_blob(&stem, move |out| out.write_all(&noise(bytes))).await.unwrap();
+    let (after, end) = (set(&format!("1-{}", last - 5)), position(sequence.into(), &format!("1-{last}"), last.into()));
+    let segment = Segment { format: FORMAT, after, end, first_commit: at(0), drops: 0, data };
+    repository.write(&format::segment_manifest(&name), &segment).await.unwrap();
+    stem
+}
+
 /// Backs up a directory with a file of `bytes` bytes that cannot be compressed.
 async fn store(repository: &Repository, mut manifest: Backup, bytes: usize) -> (Backup, Vec<u8>) {
     let folder = TempDir::new().unwrap();
-    let content: Vec<u8> = (0..bytes / 32).flat_map(|index| Sha256::digest(index.to_le_bytes())).collect();
+    let content = noise(bytes);
     fs::create_dir_all(folder.path().join("app/empty")).unwrap();
     fs::write(folder.path().join("app/t.ibd"), &content).unwrap();
     fs::write(folder.path().join("auto.cnf"), "uuid").unwrap();
@@ -127,14 +143,8 @@ async fn two_clusters_with_one_prefix_have_separate_histories() {
 async fn pruning_deletes_only_what_no_restore_in_the_window_reads() {
     let folder = TempDir::new().unwrap();
     let repository = open(folder.path(), None);
-    // Segment N has the transactions up to 5 * N.
-    for sequence in 2..=10_u32 {
-        let (name, last) = (format::segment_name(sequence.into()), sequence * 5);
-        let data = repository.write_blob(&format::segment_stem(&name), |out| out.write_all(b"log")).await.unwrap();
-        let (after, end) =
-            (set(&format!("1-{}", last - 5)), position(sequence.into(), &format!("1-{last}"), last.into()));
-        let segment = Segment { format: FORMAT, after, end, first_commit: at(0), drops: 0, data };
-        repository.write(&format::segment_manifest(&name), &segment).await.unwrap();
+    for sequence in 2..=10 {
+        store_segment(&repository, sequence, 32).await;
     }
     repository.write(format::HEAD, &Head { format: FORMAT, end: position(10, "1-50", 60) }).await.unwrap();
     for (time, gtids) in [(12, "1-12"), (22, "1-22"), (42, "1-42")] {
@@ -152,4 +162,40 @@ async fn pruning_deletes_only_what_no_restore_in_the_window_reads() {
     assert_eq!((range.from, range.until, &catalog.spans[0].after), (at(22), at(60), &set("1-20")));
     assert_eq!(fs::read_dir(folder.path().join("p/backups")).unwrap().count(), 2);
     assert_eq!(fs::read_dir(folder.path().join("p/binlog")).unwrap().count(), 12);
+}
+
+#[tokio::test]
+async fn archive_stays_for_the_window_when_the_primary_has_lost_all_data() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    for sequence in 2..=4 {
+        store_segment(&repository, sequence, 32).await;
+    }
+    let end = Position { void: vec![set("1-20")], ..position(6, "100", 90) };
+    repository.write(format::HEAD, &Head { format: FORMAT, end }).await.unwrap();
+    store(&repository, backup(7, "1-7"), 64).await;
+    store(&repository, Backup { timeline: 1, ..backup(80, "100") }, 64).await;
+    for (window_ms, objects) in [(75_000, 6), (10_000, 0)] {
+        let catalog = inventory::load(&repository).await.unwrap();
+        prune::run(&repository, &catalog, Retention { window_ms, min_backups: 1 }).await.unwrap();
+        assert_eq!(fs::read_dir(folder.path().join("p/binlog")).map_or(0, Iterator::count), objects);
+    }
+}
+
+#[tokio::test]
+async fn segment_without_one_of_its_parts_ends_the_range() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    store(&repository, backup(7, "1-7"), 64).await;
+    store_segment(&repository, 2, 32).await;
+    let stem = store_segment(&repository, 3, 9 << 20).await;
+    store_segment(&repository, 4, 32).await;
+    let until = async || inventory::load(&repository).await.unwrap().ranges()[0].until;
+    for index in [0, 1] {
+        assert_eq!(until().await, at(20));
+        let part = folder.path().join("p").join(format::part_name(&stem, false, index));
+        fs::rename(&part, folder.path().join("away")).unwrap();
+        assert_eq!(until().await, at(10));
+        fs::rename(folder.path().join("away"), &part).unwrap();
+    }
 }
