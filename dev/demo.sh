@@ -28,4 +28,5 @@ nodes="$("$dev/kubectl" get nodes --output name | wc -l)"
 [ "$nodes" != 1 ] || run backup
 run report
 if [ "$nodes" = 1 ]; then run restore; else say "- skipping the backup and the restore, which need a cluster with one node"; fi
+run hints
 say "- demo done in $(seconds_since "$start") s"

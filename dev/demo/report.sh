@@ -20,13 +20,5 @@ A step lasts until the cluster is healthy again. A pause is the time between two
 rejected, lost its connection or took more than 0.5 s. The final primary, $primary, lacks $lost of $confirmed confirmed rows.
 
 $(kube get mysqlclusters)
-
-The demo is still running. Try these commands:
-  dev/kubectl -n $demo get mysqlclusters,mysqlfailovers,mysqlswitchovers,pods,pvc
-  dev/kubectl -n $demo describe mysqlcluster $cluster    # conditions and events
-  dev/kubectl -n $demo get mysqlfailovers -o yaml    # evidence, candidates, steps and timings
-  dev/kubectl -n $demo logs deployment/$release --prefix --all-pods
-  make demo         # runs the demo again
-  make demo-down    # removes the demo
 TEXT
 [ "$lost" = 0 ] || die "$primary lacks $lost confirmed rows; they are listed in $results/check.json"
