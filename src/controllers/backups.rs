@@ -10,6 +10,7 @@
 mod archiver;
 mod assignment;
 mod cron;
+mod debounce;
 mod lifecycle;
 mod objects;
 mod pods;

@@ -105,9 +105,16 @@ fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
     assert!(cluster.reason("RestoreFailed").contains("cannot be restored; restorable times: 20"));
     assert!(cluster.status()["primary"].is_null());
 
-    cluster.case("restore to just before the drop");
+    let remove = ["patch", "mysqlcluster", "shop", "--type=merge", r#"--patch={"spec":{"restore":null}}"#];
+    assert!(cluster.try_kubectl(&remove).unwrap_err().contains("before it has finished"));
+
+    cluster.case("a changed target ends the earlier attempt, and restores to just before the drop");
+    let first_pod = || cluster.get("pods", "shop-1").unwrap()["metadata"]["uid"].take();
+    let earlier = first_pod();
     cluster.patch(&json!({ "restore": { "to": { "time": null, "beforeGtid": drop } } }));
     cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
+    assert_ne!(first_pod(), earlier);
+    cluster.kubectl(&remove);
     cluster.settle();
     cluster.give_load(load);
     cluster.assert_no_row_is_lost();

@@ -60,6 +60,7 @@ pub(crate) fn mysql_port() -> u16 {
     scale(spec_replicas_path = ".spec.instances.count", status_replicas_path = ".status.rollout.count", label_selector_path = ".status.rollout.selector"),
     validation = ("!has(self.spec.instances) || self.metadata.name.matches('^[a-z]([-a-z0-9]{0,46}[a-z0-9])?$')", "with spec.instances, metadata.name must start with a letter, contain no dots and have at most 48 characters, because it is the name of a Service"),
     validation = ("self.metadata.name.size() <= 52", "metadata.name must not be longer than 52 characters, because it is part of the names of Services, MysqlFailovers and Jobs"),
+    validation = ("has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) && has(oldSelf.status.restore)", "restore cannot be removed before it has finished, because the cluster would start empty; correct it, or delete the MysqlCluster"),
     printcolumn(name = "Primary", type_ = "string", json_path = ".status.primary"),
     printcolumn(name = "Servers", type_ = "string", json_path = ".status.answering", description = "Number of servers that respond to probes, out of all known servers"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),

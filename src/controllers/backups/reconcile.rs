@@ -11,7 +11,9 @@ use tokio::{
 };
 
 use super::{
-    Problem, archiver, assignment, lifecycle,
+    Problem, archiver, assignment,
+    debounce::Debounce,
+    lifecycle,
     objects::Objects,
     pods::Builder,
     repository,
@@ -40,7 +42,7 @@ use crate::{
         shared::Shared,
     },
     core::model::id::{ClusterKey, ServerAddr},
-    k8s::{conditions::DesiredCondition, deadline::CallError, secrets::SecretError},
+    k8s::{deadline::CallError, secrets::SecretError},
     telemetry::event::{
         Event,
         backups::{ArchiveProblem, BackupFinished, BackupsForgotten, BackupsObserved},
@@ -51,10 +53,6 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the Secrets and the Deployment are read again.
 const REFRESH: Duration = Duration::from_secs(10);
-/// Time for which a failure of the archiver must last before the status shows it.
-const GRACE: Duration = Duration::from_secs(10);
-/// The same for an archiver that does not respond, because its pod may be starting.
-const START_GRACE: Duration = Duration::from_secs(45);
 
 /// The objects that the pods depend on.
 #[derive(Clone)]
@@ -73,7 +71,7 @@ pub(super) struct BackupController {
     support: Option<(Instant, String, Result<Support, Problem>)>,
     archiver: Option<ServerAddr>,
     report: Option<ArchiveReport>,
-    failing_since: Option<Instant>,
+    debounce: Debounce,
 }
 
 impl Drop for BackupController {
@@ -85,8 +83,8 @@ impl Drop for BackupController {
 
 impl BackupController {
     pub(super) fn new(shared: &Shared, settings: Option<InstanceSettings>, key: ClusterKey) -> Self {
-        let (marks, support, archiver, report, failing_since) = Default::default();
-        Self { shared: shared.clone(), settings, key, marks, support, archiver, report, failing_since }
+        let (marks, support, archiver, report, debounce) = Default::default();
+        Self { shared: shared.clone(), settings, key, marks, support, archiver, report, debounce }
     }
 
     pub(super) async fn run(mut self, objects: watch::Receiver<Objects>) {
@@ -231,25 +229,13 @@ impl BackupController {
         stored::replace_status(self.api(), &cluster.metadata, &status).await
     }
 
-    /// Returns the condition, or `None` while a failure may still pass by itself.
-    fn debounce(&mut self, archiving: DesiredCondition) -> Option<DesiredCondition> {
-        let failing = archiving.truth == Truth::False;
-        self.failing_since = failing.then(|| self.failing_since.unwrap_or_else(Instant::now));
-        let grace = match archiving.reason.as_str() {
-            status::GAP => Duration::ZERO,
-            archiver::UNAVAILABLE => START_GRACE,
-            _ => GRACE,
-        };
-        self.failing_since.is_none_or(|since| since.elapsed() >= grace).then_some(archiving)
-    }
-
     async fn write_status(
         &mut self,
         cluster: &MysqlCluster,
         objects: &Objects,
         report: Result<ArchiveReport, Problem>,
     ) -> Result<(), CallError> {
-        let archiving = self.debounce(status::archiving(cluster, report.as_ref()));
+        let archiving = self.debounce.filter(status::archiving(cluster, report.as_ref()), Instant::now());
         let lag_ms = report.as_ref().ok().map(|report| report.lag_ms);
         if let Ok(report) = report {
             self.shared.registry.set_archived(&self.key, report.archived.clone());

@@ -31,6 +31,8 @@ const BACKUPS_MAX: usize = 64;
 const TEXT_MAX: usize = 2048;
 /// Reason of the `Archiving` condition while no backup leads to the end of the archive.
 pub(super) const GAP: &str = "Gap";
+/// Reason of the `Archiving` condition until a new archiver process has read the repository.
+pub(super) const STARTING: &str = "Starting";
 
 fn is_own(kind: &str) -> bool {
     [ARCHIVING, BACKED_UP].contains(&kind)
@@ -72,7 +74,7 @@ pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &
             condition(Truth::False, "Lagging", "the archiver is behind the primary; check its log and its CPU")
         }
         _ if report.archived.is_none() || report.summary.is_none() => {
-            condition(Truth::Unknown, "Starting", "the archiver has not uploaded anything yet")
+            condition(Truth::Unknown, STARTING, "the archiver has not uploaded anything yet")
         }
         _ if report.summary.as_ref().is_some_and(|summary| summary.need == Some(Need::Gap)) => condition(
             Truth::False,

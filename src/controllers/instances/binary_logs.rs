@@ -9,6 +9,8 @@ use crate::core::{
 const KEEP_S: u64 = 86_400;
 /// Use of the volume from which binary logs are purged whatever their age, in percent.
 const URGENT_PERCENT: u32 = 90;
+/// Use of the volume from which they are purged even if the archive lacks them, in percent.
+const FULL_PERCENT: u32 = 95;
 
 pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
     volume.is_some_and(|volume| volume.used_percent() >= URGENT_PERCENT)
@@ -19,10 +21,8 @@ pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
 pub(super) fn purge(snapshot: &Snapshot, volume: Option<Volume>, archived: Option<&GtidSet>) -> Option<Purge> {
     let servers = snapshot.servers.values().filter(|state| !state.is_binlog_reader());
     let sets: Option<Vec<GtidSet>> = servers.map(|state| Some(state.last.as_ref()?.executed.clone())).collect();
-    let common = sets?
-        .into_iter()
-        .chain(archived.filter(|_| !is_urgent(volume)).cloned())
-        .reduce(|common, set| common.intersect(&set))?;
+    let archived = archived.filter(|_| volume.is_none_or(|volume| volume.used_percent() < FULL_PERCENT));
+    let common = sets?.into_iter().chain(archived.cloned()).reduce(|common, set| common.intersect(&set))?;
     Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { KEEP_S } })
 }
 
@@ -49,6 +49,8 @@ mod tests {
         assert_eq!(purge(&snapshot, None, None).unwrap().min_age_s, KEEP_S);
         let archived = transactions(1, 2);
         assert_eq!(purge(&snapshot, None, Some(&archived)).unwrap().replicated, archived.to_string());
+        let urgent = purge(&snapshot, Some(Volume { total: 100, available: 8 }), Some(&archived));
+        assert_eq!(urgent, Some(Purge { replicated: archived.to_string(), min_age_s: 0 }));
         assert_eq!(purge(&snapshot, full, Some(&archived)), purge(&snapshot, full, None));
         snapshot.adopt([&addr("new")]);
         assert_eq!(purge(&snapshot, full, None), None);

@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, ResourceExt};
 
-use super::{objects, pod, spec::Cluster};
+use super::{objects, pod, restore, spec::Cluster};
 use crate::{
     api::{LABEL_CLUSTER, mysql_cluster::instances::names, quantity::Quantity},
     core::{
@@ -53,6 +53,8 @@ pub(super) struct Observed {
     pub(super) pods: BTreeMap<u32, Found<state::Pod>>,
     pub(super) claims: BTreeMap<u32, Found<ClaimState>>,
     pub(super) checks: Vec<Found<Check>>,
+    /// Instances whose pods were created for an earlier `spec.restore`.
+    pub(super) outdated_restores: Vec<u32>,
 }
 
 pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed, CallError> {
@@ -66,7 +68,9 @@ pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed,
     let keep_pod = |pod: Pod| {
         let instance =
             number(&pod.name_any(), pod.labels()).map(|it| (it, found(&pod, pod_state(&pod, cluster.port()))));
-        (instance, pod.labels().contains_key(pod::LABEL_CHECK).then(|| found(&pod, check_state(&pod))))
+        let restore = pod.annotations().get(restore::ANNOTATION_HASH).filter(|it| restore::is_outdated(cluster, it));
+        let outdated = restore.and(instance.as_ref()).map(|(number, _)| *number);
+        (instance, pod.labels().contains_key(pod::LABEL_CHECK).then(|| found(&pod, check_state(&pod))), outdated)
     };
     let keep_claim = |claim: PersistentVolumeClaim| {
         Some((number(&claim.name_any(), claim.labels())?, found(&claim, claim_state(&claim))))
@@ -75,11 +79,12 @@ pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed,
         call("list the pods", list_selected(&pods, &selector, keep_pod)),
         call("list the PersistentVolumeClaims", list_selected(&claims, &selector, keep_claim)),
     )?;
-    let (pods, checks): (Vec<_>, Vec<_>) = pods.into_iter().unzip();
+    let (pods, checks, outdated): (Vec<_>, Vec<_>, Vec<_>) = pods.into_iter().collect();
     Ok(Observed {
         pods: pods.into_iter().flatten().collect(),
         claims: claims.into_iter().flatten().collect(),
         checks: checks.into_iter().flatten().collect(),
+        outdated_restores: outdated.into_iter().flatten().collect(),
     })
 }
 

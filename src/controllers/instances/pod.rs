@@ -73,7 +73,7 @@ impl<'a> PodBuilder<'a> {
             secret_volume("server-tls", &names::server_secret(cluster)),
             secret_volume("manager-tls", &names::manager_secret(cluster)),
         ]);
-        restore::add_access(self.cluster, &name, &mut spec);
+        restore::prepare_pod(self.cluster, &name, &mut metadata, &mut spec);
         spec.hostname = Some(name);
         spec.subdomain = Some(names::instances_service(cluster));
         spec.restart_policy = Some("Always".to_owned());

@@ -2,9 +2,10 @@
 //! outcome in the status.
 
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
-use kube::Api;
+use kube::{Api, core::ObjectMeta};
+use serde_json::json;
 
-use super::{spec::Cluster, steps::Failure};
+use super::{digest, spec::Cluster, steps::Failure};
 use crate::{
     api::mysql_cluster::backup::{
         Restore, RestoreTarget,
@@ -20,6 +21,8 @@ use crate::{
     k8s::{conditions::cut, secrets::SecretError},
 };
 
+/// Annotation on the pod that restores the data: a hash of `spec.restore`.
+pub(super) const ANNOTATION_HASH: &str = "mysql.baton.dev/restore-hash";
 /// Maximum length of the GTID set in the status, in bytes.
 const GTIDS_MAX: usize = 16 * 1024;
 
@@ -47,12 +50,23 @@ fn target(to: &RestoreTarget) -> Result<Target, String> {
     }
 }
 
-/// Gives the pod that will restore the data access to the repository. Later pods do not get it.
-pub(super) fn add_access(cluster: &Cluster, instance: &str, pod: &mut PodSpec) {
+/// Returns the spec of the restore until it has an outcome.
+fn pending(cluster: &Cluster) -> Option<&Restore> {
+    cluster.object.spec.restore.as_ref().filter(|_| cluster.status.restore.is_none())
+}
+
+/// Gives the pod that will restore the data access to the repository, and marks it. Later pods get neither.
+pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
     let is_first = cluster.status.instances.first().is_some_and(|first| first.name == instance);
-    if let Some(spec) = cluster.object.spec.restore.as_ref().filter(|_| is_first && cluster.status.restore.is_none()) {
+    if let Some(spec) = pending(cluster).filter(|_| is_first) {
         repository::add_access(&spec.repository, false, pod);
+        metadata.annotations.get_or_insert_default().insert(ANNOTATION_HASH.to_owned(), digest(&json!(spec)));
     }
+}
+
+/// Checks whether a pod with this hash must be replaced, because it may be restoring to a target that the spec no longer has.
+pub(super) fn is_outdated(cluster: &Cluster, hash: &str) -> bool {
+    pending(cluster).is_some_and(|spec| digest(&json!(spec)) != hash)
 }
 
 /// Describes the running restore.

@@ -130,8 +130,10 @@ impl Executor<'_> {
         for check in self.observed.checks.iter().filter(|check| Some(&check.name) != pending.as_ref()) {
             self.delete::<Pod, _>(Some(check)).await?;
         }
-        let removed = |number: &u32| self.instance(*number).is_none();
-        for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| removed(number) && !pod.state.deleting) {
+        let unwanted = |number: &u32| {
+            self.instance(*number).is_none_or(|it| self.observed.outdated_restores.contains(number) && !it.had_data())
+        };
+        for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| unwanted(number) && !pod.state.deleting) {
             self.delete::<Pod, _>(Some(pod)).await?;
         }
         for (number, claim) in &self.observed.claims {
@@ -151,6 +153,11 @@ impl Executor<'_> {
         match &self.cluster.object.spec.restore {
             Some(spec) => {
                 self.send(number, protocol::RESTORE, &restore::request(&self.api(), spec, accounts).await?).await
+            }
+            None if self.cluster.status.restore.is_some() => {
+                let message =
+                    "the restored data is gone; delete the MysqlCluster, and apply it again with spec.restore";
+                Err(Problem::new(Cause::RestoreFailed, message).into())
             }
             None => self.send(number, protocol::BOOTSTRAP, &accounts).await,
         }

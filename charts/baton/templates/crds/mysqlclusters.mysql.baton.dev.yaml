@@ -315,8 +315,9 @@ spec:
                   rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
                 - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
                   rule: >-
-                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
-                    has(self.gcs.secretName) || has(self.azure.secretName)
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3) &&
+                    has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) &&
+                    has(self.azure.secretName)
               clusterName:
                 description: |-
                   Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
@@ -1800,8 +1801,9 @@ spec:
                   rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
                 - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
                   rule: >-
-                    has(self.serviceAccountName) || has(self.volume) || has(self.s3.secretName) ||
-                    has(self.gcs.secretName) || has(self.azure.secretName)
+                    has(self.serviceAccountName) || has(self.volume) || has(self.s3) &&
+                    has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) &&
+                    has(self.azure.secretName)
               routing:
                 description: |-
                   Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
@@ -2919,6 +2921,12 @@ spec:
             metadata.name must not be longer than 52 characters, because it is part of the
             names of Services, MysqlFailovers and Jobs
           rule: self.metadata.name.size() <= 52
+        - message: >-
+            restore cannot be removed before it has finished, because the cluster would
+            start empty; correct it, or delete the MysqlCluster
+          rule: >-
+            has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) &&
+            has(oldSelf.status.restore)
     served: true
     storage: true
     subresources:
