@@ -39,7 +39,7 @@ const PROGRESS: &str =
 pub(super) struct Limits {
     /// The field of the spec that sets the size of the volume.
     pub(super) size_field: &'static str,
-    /// Maximum rate in MiB per second, or 0 for none.
+    /// Maximum rate in MiB per second, or 0 to keep the server's own setting.
     pub(super) rate_mib: u64,
 }
 
@@ -76,7 +76,9 @@ pub(super) async fn run(
     };
     let copied = async {
         let (mut sql, mut monitor) = (scratch.connect().await?, scratch.connect().await?);
-        sql.execute(&format!("SET GLOBAL clone_max_data_bandwidth = {}", limits.rate_mib)).await?;
+        if limits.rate_mib > 0 {
+            sql.execute(&format!("SET GLOBAL clone_max_data_bandwidth = {}", limits.rate_mib)).await?;
+        }
         let statement = prepare(manager, &mut sql, request, (&source.0, source.1), &settings).await?;
         tokio::select! {
             copied = sql.execute_unbounded(&statement) => copied,
