@@ -17,9 +17,12 @@ fn primary_with_unconfirmed_transactions(cluster: &Cluster) {
     let (primary, instances, claims) = (cluster.primary(), cluster.instances(), cluster.uids("persistentvolumeclaims"));
     // With the replicas locked out, the writers' next commits reach only the primary's binary log.
     let user = &cluster.secret("shop-operator")["replication-username"];
+    cluster.sql(&primary, &format!("SET sql_log_bin = 0; ALTER USER {user} ACCOUNT LOCK"));
     let kills = "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
-    let kills = cluster.sql(&primary, kills);
-    cluster.sql(&primary, &format!("SET sql_log_bin = 0; ALTER USER {user} ACCOUNT LOCK; {kills}"));
+    // The statement fails if a listed thread has ended by itself.
+    until("the end of the dump threads", || {
+        cluster.try_sql(&primary, &format!("DO 0; {}", cluster.sql(&primary, kills)))
+    });
     let waiting = "SELECT COUNT(*) >= 2 FROM information_schema.PROCESSLIST WHERE USER = 'app' AND INFO LIKE 'INSERT%'";
     until("commits that wait for an ACK", || ensure(cluster.sql(&primary, waiting) == "1", "fewer than two"));
     assert_eq!(cluster.crash_primary(), primary);
