@@ -1,6 +1,5 @@
 //! A repository that the first version of format 1 wrote stays readable. `format-1` must never be written again. It has a
 //! backup of MySQL 8.4.2 with three rows in `app.t`, and an archive that adds three more and then truncates the table.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use baton_backup::{
     Progress, data, drops, inventory,

@@ -28,6 +28,7 @@ use crate::{
         common::Truth,
         mysql_fleet::{HttpSource, Seed, SqlSource},
     },
+    controllers::optional_kinds,
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
         model::id::ClusterKey,
@@ -392,13 +393,17 @@ fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
         let event = loop {
             match events.next().await? {
                 Ok(event) => break event,
-                Err(error @ watcher::Error::InitialListFailed(_)) if matches!(code(&error), Some(403 | 404)) => {
+                Err(error @ watcher::Error::InitialListFailed(_))
+                    if matches!(optional_kinds::code(&error), Some(403 | 404)) =>
+                {
                     events = start(api.clone(), UNAVAILABLE_RETRY);
                     break Event::InitDone;
                 }
-                Err(error) if matches!(code(&error), Some(403 | 404)) => events = start(api.clone(), POLL_INTERVAL),
+                Err(error) if matches!(optional_kinds::code(&error), Some(403 | 404)) => {
+                    events = start(api.clone(), POLL_INTERVAL)
+                }
                 // An expired resource version is routine. The watch lists again.
-                Err(error) if failing || code(&error) == Some(410) => {}
+                Err(error) if failing || optional_kinds::code(&error) == Some(410) => {}
                 Err(error) => {
                     tracing::warn!(%error, "failed to watch the MysqlFleets; retrying");
                     failing = true;
@@ -421,25 +426,13 @@ async fn start_watch(
     match call("list the MysqlFleets", api.list_metadata(&ListParams::default().limit(1))).await {
         Err(CallError::Api { error, .. }) => {
             let failed = watcher::Error::InitialListFailed(error);
-            if matches!(code(&failed), Some(403 | 404)) {
+            if matches!(optional_kinds::code(&failed), Some(403 | 404)) {
                 return stream::iter([Ok(Event::Init), Err(failed)]).boxed();
             }
         }
         Ok(_) | Err(CallError::Timeout { .. }) => {}
     }
     cache::watch(api, watcher::Config::default())
-}
-
-/// Returns the HTTP status of a failed list or watch, if the API server responded.
-fn code(error: &watcher::Error) -> Option<u16> {
-    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    match error {
-        InitialListFailed(kube::Error::Api(status))
-        | WatchStartFailed(kube::Error::Api(status))
-        | WatchFailed(kube::Error::Api(status))
-        | WatchError(status) => Some(status.code),
-        _ => None,
-    }
 }
 
 // Former names, kept so that programs written for earlier releases still compile.
