@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-instances bench-backups bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -50,6 +50,9 @@ doc: ## Build the API documentation into target/doc
 
 fmt: ## Format the code
 	cargo fmt
+
+bench: ## Measure failovers and monitoring with default and tuned settings, beside ORCHESTRATOR=PROGRAM (30 minutes; root)
+	dev/bench.sh $(ARGS)
 
 bench-failover: ## Measure failovers as writers see them (minutes; root)
 	dev/bench-failover.sh

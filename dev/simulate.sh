@@ -25,7 +25,7 @@ if [ -n "$first" ]; then
 fi
 failed=0
 # The first seed of each range, and its share in percent. The ranges that fail most often come first.
-for kind in 150000000:5 140000000:10 120000000:5 130000000:5 110000000:5 100000000:5 60000000:10 50000000:10 40000000:5 30000000:5 20000000:10 \
+for kind in 160000000:10 150000000:5 140000000:10 120000000:5 130000000:5 110000000:5 100000000:5 60000000:5 50000000:5 40000000:5 30000000:5 20000000:10 \
   10000000:10 140000:10 1:5; do
   share=$((seeds * ${kind#*:} / 100))
   [ "$share" = 0 ] || sweep "$share" "${kind%:*}" || failed=1

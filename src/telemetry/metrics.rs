@@ -113,6 +113,7 @@ pub struct Metrics {
     servers: PerCluster<prometheus::IntGaugeVec>,
     epoch: PerCluster<prometheus::IntGaugeVec>,
     replica_lag: PerCluster<prometheus::IntGaugeVec>,
+    expected_failover: PerCluster<prometheus::IntGaugeVec>,
     recoveries: PerCluster<IntCounterVec>,
     hooks: PerCluster<IntCounterVec>,
     routes: PerCluster<IntCounterVec>,
@@ -164,6 +165,13 @@ impl Metrics {
                 add,
                 "baton_cluster_replica_lag_seconds",
                 "Lag of the replica that is furthest behind.",
+                &["cluster"],
+            )?
+            .into(),
+            expected_failover: gauge(
+                add,
+                "baton_cluster_expected_failover_seconds",
+                "Expected time from the start of a failover to a writable server.",
                 &["cluster"],
             )?
             .into(),
@@ -254,6 +262,14 @@ impl Metrics {
         self.epoch.with(cluster, &[]).set(i64::try_from(epoch.0).unwrap_or(i64::MAX));
     }
 
+    /// Sets the expected duration of a failover of `cluster`, in seconds. `None` removes the series.
+    pub fn expected_failover(&self, cluster: &ClusterKey, seconds: Option<u64>) {
+        match seconds {
+            Some(seconds) => self.expected_failover.with(cluster, &[]).set(i64::try_from(seconds).unwrap_or(i64::MAX)),
+            None => self.expected_failover.forget(cluster),
+        }
+    }
+
     /// Sets the highest replica lag of `cluster`, in seconds. `None` means unknown and removes the series.
     pub fn replica_lag(&self, cluster: &ClusterKey, lag_s: Option<u64>) {
         match lag_s {
@@ -322,6 +338,7 @@ impl Metrics {
         self.servers.forget(cluster);
         self.epoch.forget(cluster);
         self.replica_lag.forget(cluster);
+        self.expected_failover.forget(cluster);
         self.recoveries.forget(cluster);
         self.hooks.forget(cluster);
         self.routes.forget(cluster);

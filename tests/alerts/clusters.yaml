@@ -82,6 +82,17 @@ tests:
         exp_samples:
           - { labels: '{cluster="prod/shop", alertname="BatonReplicaLag", severity="warning"}', value: 1 }
 
+  - name: a lasting backlog that would slow a failover fires an alert, and a short one does not
+    interval: 1m
+    input_series:
+      - { series: 'baton_cluster_expected_failover_seconds{cluster="prod/shop",instance="a"}', values: '45x30' }
+      - { series: 'baton_cluster_expected_failover_seconds{cluster="prod/peak",instance="a"}', values: '1x7 90x3 1x20' }
+    promql_expr_test:
+      - expr: count by (cluster, alertname) (ALERTS{alertstate="firing",cluster!=""})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{cluster="prod/shop", alertname="BatonSlowFailover"}', value: 1 }
+
   - name: the first failure is told, and not for ever
     interval: 1m
     input_series:

@@ -118,7 +118,8 @@ impl Crash {
             for index in [1, 2] {
                 bed.sql(index, &["STOP REPLICA SQL_THREAD"]).await?;
             }
-            sleep(Duration::from_secs(2)).await;
+            // Long enough for a backlog for which Baton defers syncing the binary log.
+            sleep(Duration::from_secs(4)).await;
         }
         self.arm(&bed, leader, fails)?;
         let starts = bed.pods[fails].starts();

@@ -58,7 +58,7 @@ pub enum At {
 }
 
 /// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
-pub const EFFECTS: [(&str, At); 54] = [
+pub const EFFECTS: [(&str, At); 59] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
@@ -113,6 +113,11 @@ pub const EFFECTS: [(&str, At); 54] = [
     ("ReleaseFeed", At::NotAsked),
     ("RestoreEvents", At::NotAsked),
     ("DisableEvents", At::NotAsked),
+    ("StartSourceTest", At::NotAsked),
+    ("StopSourceTest", At::NotAsked),
+    ("RemoveSourceTest", At::NotAsked),
+    ("DeferBinlogSync", At::In(Situation::Backlog)),
+    ("RestoreBinlogSync", At::In(Situation::Backlog)),
 ];
 
 /// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long

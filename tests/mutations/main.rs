@@ -29,6 +29,7 @@ mod server_checks;
 mod setup;
 #[path = "../../crates/baton-engine/tests/cluster/task.rs"]
 mod task;
+mod temporary;
 #[path = "../../crates/baton-engine/tests/simulation/world.rs"]
 mod world;
 
@@ -89,6 +90,13 @@ const CASES: &[Case] = &[
         failed_steps::no_rollback_after_possible_epoch_write,
     ),
     (Rule::TakenBackFirst, "failed_steps::rollback_is_persisted_first", failed_steps::rollback_is_persisted_first),
+    (Rule::CurrentTest, "temporary::earlier_source_test_is_no_evidence", temporary::earlier_source_test_is_no_evidence),
+    (Rule::SyncFirst, "temporary::syncing_is_restored_before_writes", temporary::syncing_is_restored_before_writes),
+    (
+        Rule::CrashSafeDefer,
+        "temporary::syncing_is_deferred_only_where_innodb_suffices",
+        temporary::syncing_is_deferred_only_where_innodb_suffices,
+    ),
     (Rule::Incomparable, "cases::diverged_replicas_block_promotion", cases::diverged_replicas_block_promotion),
     (Rule::LooksTwice, "cases::one_failed_probe_causes_no_failover", cases::one_failed_probe_causes_no_failover),
     (Rule::ReceivedCounts, "cases::received_transactions_count", cases::received_transactions_count),

@@ -5,6 +5,7 @@
 mod account;
 mod actions;
 mod admin;
+mod backlog;
 mod backup;
 mod checkup;
 mod clone;
@@ -31,4 +32,5 @@ mod repair;
 mod repoint;
 mod semi_sync;
 mod setup;
+mod source_test;
 mod stall;

@@ -2,6 +2,7 @@
 //! Consul keys. Also escapes and redacts text before it is shown.
 
 pub mod consul_keys;
+pub mod failover_time;
 pub mod live;
 pub mod prediction;
 #[doc(hidden)]

@@ -47,6 +47,7 @@ macro_rules! rules {
 rules! {
     OneHears, "Deciding 2, 3", "core::diagnose::analysis::unresponsive", "The primary is not declared dead while any replica still receives its events or heartbeats, or may still receive them.";
     LostByItself, "Deciding 2", "core::diagnose::analysis::unresponsive", "The primary is declared dead only if at least one replica lost its connection to it. A receiver that was stopped on purpose is no evidence.";
+    CurrentTest, "Deciding 2", "core::diagnose::analysis::source_test", "A source test is evidence only if it began after the primary stopped responding, and after the replica's own last outage.";
     LooksTwice, "Deciding 1", "core::diagnose::analysis::liveness", "One failed probe does not confirm that a server has failed. At least two must fail.";
     Isolation, "Deciding 4", "core::diagnose::analysis::liveness", "If more than half of the servers, and at least two, stop responding at once, the operator suspects its own network and does not fail over.";
     GapVoids, "Deciding 5", "engine::cluster", "After the operator process was paused, it confirms a failure only with new probe results.";
@@ -67,6 +68,8 @@ rules! {
     ErrantOut, "Failing over 3", "core::failover::candidate::preconditions", "A replica with errant transactions is not promoted.";
     DrainFirst, "Failing over 4", "core::failover::recovery::promote", "The chosen server applies all transactions in its relay logs before it is made writable.";
     DrainBeforeRepoint, "Failing over 4", "core::failover::recovery::repoint", "A replica applies its relay logs before it is pointed to the new primary.";
+    SyncFirst, "Failing over 13", "core::failover::recovery::promote", "The chosen server syncs its binary log at each commit again before it is made writable.";
+    CrashSafeDefer, "Failing over 13", "mysql::dialect::binlog_sync", "Syncing the binary log is deferred only where InnoDB flushes each commit and stores its GTID.";
     FenceOrder, "Failing over 6", "mysql::execute::promotion::fence", "Fencing sets `offline_mode` before it disables semi-sync. In the opposite order, commits that wait for an ACK would be confirmed to their clients.";
     FenceOld, "Failing over 6", "core::maintain::housekeeping::failover", "An old primary that still accepts writes is fenced.";
     ServerDeadline, "Failing over 7", "mysql::dialect::promotion", "The statement that makes a server writable checks a deadline against the server's own clock. After the deadline, the server stays read-only.";

@@ -53,6 +53,7 @@ use baton_core::{
         snapshot::Snapshot,
         time::Mono,
     },
+    report::failover_time,
     rules::{Rule, holds},
 };
 
@@ -270,13 +271,15 @@ impl<W: ClusterPorts> Cluster<W> {
         self.rescope();
         self.release_permit(now);
 
-        let Decision { view, next, record: members, outlook, put_off: postponed, calm, lost: primary_failed } =
+        let Decision { mut view, next, record: members, outlook, put_off: postponed, calm, lost: primary_failed } =
             self.evaluate(now);
         let steady = (calm || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
         self.scheduler.pass_ran(now, steady && self.background.is_empty() && !self.recovery.is_claiming());
 
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
+        let shown = self.outputs.view.borrow().as_ref().and_then(|view| view.expected_failover_s);
+        view.expected_failover_s = view.expected_failover_s.map(|now| failover_time::steady(shown, now));
         self.outputs.view.send_if_modified(|old| replace(old, Some(view)));
 
         if let Some(runner) = self.recovery.runner_mut().filter(|_| primary_failed) {
@@ -371,7 +374,9 @@ impl<W: ClusterPorts> Cluster<W> {
             // must be detached before it receives errant transactions, and the old primary must be fenced before it
             // accepts writes.
             Next::Duties(mut duties) if now < self.recovery.failover_not_before => {
-                let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
+                let protects = |action: &Action| {
+                    matches!(action, Action::ForgetSource | Action::Fence | Action::RestoreBinlogSync)
+                };
                 duties.retain(|planned| protects(&planned.action) || housekeeping::moves_workload(&planned.action));
                 self.start_housekeeping(now, until, duties);
             }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use crate::facts::History;
 use baton_core::{
     model::{id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot, topology::Topology},
-    report::{live::lag_s, status::ClusterView},
+    report::{failover_time, live::lag_s, status::ClusterView},
 };
 
 /// Copy of a cluster task's state at one moment.
@@ -39,6 +39,12 @@ impl ClusterState {
     #[must_use]
     pub fn topology(&self) -> &Topology {
         self.topology.get_or_init(|| Topology::of(&self.snapshot))
+    }
+
+    /// Returns the expected duration of a failover that starts now, in seconds. The view has a steadier value.
+    #[must_use]
+    pub fn expected_failover_s(&self) -> Option<u64> {
+        failover_time::expected_s(&self.snapshot, self.view.as_ref()?.readiness.would_promote.as_ref()?)
     }
 
     /// Returns the highest replication lag in seconds, or `None` if it is unknown. Delayed replicas, replicas under

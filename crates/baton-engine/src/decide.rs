@@ -157,12 +157,18 @@ fn next(
             Next::Failover(Box::new(analysis.clone()))
         }
         Some(_) if policy.paused => Next::Duties(Vec::new()),
-        Some(_) => Next::Duties(housekeeping::fences(snapshot, policy, facts.history.last.as_ref())),
+        Some(_) => {
+            let mut duties = housekeeping::fences(snapshot, policy, facts.history.last.as_ref());
+            duties.extend(housekeeping::undo_temporary(snapshot, policy));
+            Next::Duties(duties)
+        }
         None if let Some(Reopening::Due(analysis)) = reopening => Next::Reopen(analysis.clone()),
         None if facts.desired.policy.paused => Next::Duties(Vec::new()),
         None => {
-            let mut duties = analysis::receivers_to_restart(snapshot, &facts.desired.policy, analyses);
-            duties.extend(housekeeping::due(snapshot, &facts.desired.policy, facts.history.last.as_ref()));
+            let mut duties = analysis::source_tests(snapshot, policy, analyses);
+            duties.extend(analysis::receivers_to_restart(snapshot, policy, analyses));
+            duties.extend(housekeeping::due(snapshot, policy, facts.history.last.as_ref()));
+            duties.extend(housekeeping::undo_temporary(snapshot, policy));
             Next::Duties(duties)
         }
     }

@@ -140,6 +140,7 @@ fn same(before: &Observation, now: &Observation) -> bool {
         holders,
         outside,
         setup,
+        apply_rate: _,
     } = now;
     *identity == before.identity
         && *settings == before.settings

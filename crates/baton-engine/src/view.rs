@@ -23,6 +23,7 @@ use baton_core::{
         topology::Topology,
     },
     report::{
+        failover_time,
         readiness::Readiness,
         reason::Reason,
         status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
@@ -84,6 +85,7 @@ pub(super) fn view(
         workload: snapshot.workload.recorded(),
         quarantined,
         unjudged: quarantine::not_yet_compared(snapshot),
+        expected_failover_s: readiness.would_promote.as_ref().and_then(|to| failover_time::expected_s(snapshot, to)),
         readiness,
         writable,
     }

@@ -9,7 +9,7 @@ use super::{
 };
 use baton_core::model::{
     id::ServerAddr,
-    observation::{FilterKind, Filters},
+    observation::{FilterKind, Filters, SourceTest},
 };
 
 /// Names of a channel's TLS options in `CHANGE REPLICATION SOURCE TO` and in `SHOW REPLICA STATUS`.
@@ -118,6 +118,11 @@ impl Definition {
 /// The channel name in a row of `SHOW REPLICA STATUS`.
 pub(crate) fn name(status: &Row) -> String {
     Named(status).text(&["Channel_Name", "Connection_name"]).unwrap_or_default()
+}
+
+/// Whether a row of `SHOW REPLICA STATUS` is the temporary channel of a source test.
+pub(crate) fn is_source_test(status: &Row) -> bool {
+    name(status) == SourceTest::CHANNEL
 }
 
 /// The source in a row of `SHOW REPLICA STATUS`.

@@ -4,6 +4,7 @@
 //! each version. Any value that a server reported must go through [`quote`].
 
 pub mod binlog;
+pub mod binlog_sync;
 pub mod canary;
 pub mod change;
 pub mod clone;

@@ -8,6 +8,7 @@ mod promotion;
 mod replication;
 mod repoint;
 mod semi_sync;
+mod source_test;
 mod threads;
 mod workload;
 
@@ -261,7 +262,7 @@ impl MysqlServers {
         let result = async {
             if !context.main.cache.filled {
                 context.probe().await?;
-            } else if context.scope.may_have_outside(addr) {
+            } else if context.scope.may_have_outside(addr) || names_channels_first(action) {
                 // Refresh the channel list, because statements must name this cluster's channels only.
                 context.quick_probe().await?;
             }
@@ -326,6 +327,16 @@ impl MysqlServers {
 /// Whether the server had closed the session. MySQL 8.0.24 and newer send an unrequested error packet when they close an idle one.
 fn was_closed(error: &SessionError) -> bool {
     matches!(error.kind, FailureKind::Refused | FailureKind::NotMysql)
+}
+
+/// Returns whether the action can start or stop replication threads before it has probed the server. Such a statement
+/// must not include the channel of a source test, which takes two seconds to stop.
+fn names_channels_first(action: &Action) -> bool {
+    use Action::{Acknowledge, RestartReceiver, StartApplier, StartReceiver, StartReplication, StopReceiver};
+    matches!(
+        action,
+        StopReceiver | StartReceiver | RestartReceiver | StartApplier | StartReplication | Acknowledge { .. }
+    )
 }
 
 /// Returns whether the action must run in the session that holds the promotion lock.

@@ -17,7 +17,7 @@ use crate::{
     account,
     checkup::Checkup,
     dialect::{
-        SemiSyncNaming,
+        SemiSyncNaming, binlog_sync,
         probe::{Part, ProbeRequest, ProbeSql},
     },
     error::SessionError,
@@ -30,8 +30,8 @@ use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{
-        BinlogFormat, Commits, Downstream, Facts, Failure, FailureKind, GtidMode, Holder, HolderKind, Identity, Lock,
-        Observation, Outside, Settings,
+        ApplyRate, BinlogFormat, Commits, Downstream, Facts, Failure, FailureKind, GtidMode, Holder, HolderKind,
+        Identity, Lock, Observation, Outside, Settings, Setup,
     },
     time::Mono,
     version::{Flavor, Version},
@@ -332,7 +332,13 @@ impl ProbeResult {
         let purged = cache.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
         let purged = purged.ok_or_else(|| unusable("gtid_purged"))?;
         let channels = self.channels(cache);
-        let setup = setup::read(cache, self.version, &executed);
+        let flush = |name| row.number(&[name]).unwrap_or_default();
+        let setup = Setup {
+            tests_source: self.tests_source(),
+            source_test: self.source_test(),
+            binlog_sync: binlog_sync::state(self.version, flush("sync_binlog"), flush("flush_log")),
+            ..setup::read(cache, self.version, &executed)
+        };
         Ok(Box::new(Observation {
             at,
             took_ms,
@@ -354,6 +360,7 @@ impl ProbeResult {
             holders: None,
             outside: Outside::default(),
             setup,
+            apply_rate: ApplyRate::default(),
         }))
     }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     canary::query_number,
-    definition::Definition,
+    definition::{self, Definition},
     dialect::{self, change, events as event_sql, events::Status, promotion, survey as sql},
     error::SessionError,
     events, privileges,
@@ -112,7 +112,8 @@ async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Resul
 
 async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError> {
     let version = session.version;
-    let status = rows(session, "SHOW REPLICA STATUS", &dialect::probe::channels(version)).await?;
+    let mut status = rows(session, "SHOW REPLICA STATUS", &dialect::probe::channels(version)).await?;
+    status.retain(|row| !definition::is_source_test(row));
     let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
     if !status.is_empty() && version.has_replication_tables() {
         configuration = rows(session, "the channel options query", sql::CHANNEL_OPTIONS).await?;

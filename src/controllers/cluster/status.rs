@@ -171,7 +171,7 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
         status.quarantined = quarantine::render(input, view, &previous.quarantined, previous.rebuilt.as_deref());
     }
     if without_instances(input).is_some() {
-        (status.answering, status.analyses) = (None, Vec::new());
+        (status.answering, status.expected_failover_seconds, status.analyses) = (None, None, Vec::new());
         status.servers.retain(|server| server.discovered);
     }
     if let Some(last) = newer(input.last_failover.as_ref(), previous.last_failover.as_ref()) {
@@ -192,6 +192,7 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
     status.epoch = epoch(view.epoch, previous.epoch);
     let answering = view.servers.iter().filter(|server| server.state == Reachability::Answering).count();
     status.answering = Some(format!("{answering}/{}", view.servers.len()));
+    status.expected_failover_seconds = view.expected_failover_s.and_then(|seconds| seconds.try_into().ok());
     status.servers = view.servers.iter().map(server).collect();
     keep_versions(&mut status.servers, &previous.servers);
     status.binlog_readers = view.binlog_readers.iter().cloned().collect();

@@ -19,7 +19,8 @@ const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_status c \
     JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
     WHERE c.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON'), \
-    EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration), \
+    EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration \
+    WHERE CHANNEL_NAME <> 'baton_source_test'), \
     EXISTS (SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
     WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME IN ('slave_uuid', 'replica_uuid'))";
 

@@ -143,6 +143,7 @@ mod tests {
     fn view() -> ClusterView {
         let yes = || ConditionValue::new(Some(true), "AsIs", "as it should be");
         ClusterView {
+            expected_failover_s: None,
             name: None,
             warnings: Vec::new(),
             domain: None,

@@ -65,6 +65,7 @@ fn removing_a_cluster_removes_only_its_own_series() {
         metrics.condition(&key, "Ready", None);
         metrics.cluster(&key, 4, Epoch(2));
         metrics.replica_lag(&key, Some(7));
+        metrics.expected_failover(&key, Some(3));
         metrics.recovered(&key, RecoveryOutcome::Succeeded);
         metrics.hook(&key, false);
         metrics.route(&key, true);

@@ -137,6 +137,14 @@ pub const CLUSTERS: &[Alert] = &[
         advice: "Read the FailoverReady condition to see what blocks a failover.",
     },
     Alert {
+        name: "BatonSlowFailover",
+        severity: Severity::Major,
+        hold: "5m",
+        expr: "max by (cluster) (baton_cluster_expected_failover_seconds) > 30",
+        about: "A failover would take more than 30 seconds, because the replicas have a backlog to apply.",
+        advice: "Reduce the write load, or let the replicas apply faster, for example with more replica_parallel_workers.",
+    },
+    Alert {
         name: "BatonReplicaLag",
         severity: Severity::Major,
         hold: "10m",

@@ -194,6 +194,13 @@ pub(super) fn one() -> Vec<Panel> {
             format!("max(baton_cluster_replica_lag_seconds{of})"),
             "lag",
         ),
+        lines(
+            "Expected failover time",
+            "Time that a failover would need, estimated from the replicas' backlogs and apply rates.",
+            "s",
+            format!("max(baton_cluster_expected_failover_seconds{of})"),
+            "failover",
+        ),
     ];
     panels.extend(outcomes(of));
     panels.extend(instances(of));

@@ -36,6 +36,7 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     metrics.condition(&cluster, "Ready", None);
     metrics.cluster(&cluster, 4, Epoch(2));
     metrics.replica_lag(&cluster, Some(7));
+    metrics.expected_failover(&cluster, Some(3));
     metrics.recovery_phase(Phase::Fencing, 3);
     metrics.recovery_step("Fence", 3);
     metrics.leading(true);

@@ -42,6 +42,12 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answering: Option<String>,
 
+    /// Expected time from the start of a failover to a writable server, in seconds. It is estimated from the
+    /// transactions that the replicas have yet to apply and from their apply rates, and is 1 without such a backlog. It
+    /// is updated when it has doubled or halved, and is absent if no server would be promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_failover_seconds: Option<i64>,
+
     /// All known servers, including discovered ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["address".into()]))]

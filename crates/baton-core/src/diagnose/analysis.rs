@@ -18,6 +18,7 @@ mod replica;
 mod restart;
 mod semi_sync;
 mod setup;
+mod source_test;
 mod stall;
 mod structure;
 mod unresponsive;
@@ -29,6 +30,7 @@ pub use self::{
     code::{Act, Code, Row, Severity},
     evidence::Evidence,
     restart::receivers_to_restart,
+    source_test::source_tests,
 };
 use self::{liveness::Liveness, unresponsive::Finding};
 use crate::{

@@ -46,6 +46,9 @@ use crate::{
 /// Exclusion reason for a server that has no transactions while other servers have some.
 pub const EMPTY: &str = "the server has no transactions (empty GTID set), so it is new, was reset or lost its data";
 
+/// Additional downtime that a failover accepts to keep the primary in its zone or region, in milliseconds.
+const SLOWER_MS: u64 = 5000;
+
 /// Inputs of candidate selection.
 #[derive(Debug, Clone, Copy)]
 pub struct SelectionInput<'a> {
@@ -238,8 +241,7 @@ fn choose(input: &SelectionInput<'_>, exclusions: &BTreeMap<ServerAddr, String>)
         Some(wanted) => vec![wanted],
         None => pool,
     };
-    let best = pool.into_iter().filter_map(|addr| Some((rank(input, addr)?, addr))).min();
-    let (_, server) = best.ok_or(NoCandidate::NobodyEligible)?;
+    let server = best(input, &pool).ok_or(NoCandidate::NobodyEligible)?;
     let set = all.get(server).cloned().unwrap_or_default();
     let loss = loss(input, &set, leading.1);
     allowed(input, Chosen { server: server.clone(), set, catch_up: None, loss }, accept)
@@ -291,6 +293,12 @@ fn most_advanced_eligible<'a>(
     eligible.iter().copied().filter(|addr| !behind(addr)).collect()
 }
 
+/// Returns the candidate with the lowest [`Rank`].
+fn best<'a>(input: &SelectionInput<'_>, pool: &[&'a ServerAddr]) -> Option<&'a ServerAddr> {
+    let fastest_ms = pool.iter().filter_map(|addr| input.replicas.get(*addr)).map(Observation::apply_ms).min()?;
+    pool.iter().filter_map(|addr| Some((rank(input, addr, fastest_ms)?, *addr))).min().map(|(_, addr)| addr)
+}
+
 /// Sort key of a candidate. Lower is better. The criteria, in order:
 ///
 /// 1. Chosen earlier in this recovery. Such a server may hold an epoch row that waits for a semi-sync ACK, and could
@@ -298,18 +306,19 @@ fn most_advanced_eligible<'a>(
 /// 2. No handicap (a lock, broken replication, skipped errors or missing privileges).
 /// 3. Promotion rule.
 /// 4. Number of replicas whose configuration keeps them from replicating from the candidate.
-/// 5. Same zone as the old primary, then same region.
-/// 6. Number of unapplied transactions.
-/// 7. Number of replicas that need binary logs which the candidate has purged. This ranks below 6 because clients wait
+/// 5. Expected to apply its relay log at most `SLOWER_MS` later than the fastest candidate, which takes `fastest_ms`.
+/// 6. Same zone as the old primary, then same region.
+/// 7. Expected time to apply its relay log, then the number of unapplied transactions.
+/// 8. Number of replicas that need binary logs which the candidate has purged. This ranks below 7 because clients wait
 ///    for the applier, and one transaction can take long, whereas a lost replica can be cloned again.
-/// 8. Server version, oldest first.
-type Rank = ((bool, bool), bool, PromotionRule, usize, bool, bool, u64, usize, (u16, u16, u16));
+/// 9. Server version, oldest first.
+type Rank = ((bool, bool), bool, PromotionRule, usize, bool, (bool, bool), (u64, u64), usize, (u16, u16, u16));
 
-fn rank(input: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
+fn rank(input: &SelectionInput<'_>, addr: &ServerAddr, fastest_ms: u64) -> Option<Rank> {
     let seen = input.replicas.get(addr)?;
     let old = facts_of(input.old_primary, input.old, input.policy);
     let own = facts_of(addr, Some(seen), input.policy);
-    let unapplied = seen.total().subtract(&seen.executed).count();
+    let unapplied = seen.unapplied();
     let rule = rule_of(addr, seen, input.policy);
     let fresh = !input.chosen_before.contains(&seen.identity.uuid);
     let idle = fresh || seen.semi_sync.source.as_ref().is_none_or(|source| source.waiting == 0);
@@ -321,7 +330,18 @@ fn rank(input: &SelectionInput<'_>, addr: &ServerAddr) -> Option<Rank> {
     let strands =
         |(other, replica): &(&ServerAddr, &Observation)| *other != addr && incompatibility(replica, seen).is_some();
     let stranded = input.replicas.iter().filter(strands).count();
-    Some(((idle, fresh), handicap(seen), rule, stranded, zone, region, unapplied, lost, seen.identity.version.number))
+    let slow = seen.apply_ms() > fastest_ms.saturating_add(SLOWER_MS);
+    Some((
+        (idle, fresh),
+        handicap(seen),
+        rule,
+        stranded,
+        slow,
+        (zone, region),
+        (seen.apply_ms(), unapplied),
+        lost,
+        seen.identity.version.number,
+    ))
 }
 
 /// Checks whether a replica was replicating until the primary failed. If it was not, it is lost whichever server is

@@ -4,6 +4,7 @@
 //! runs the state machine: the leader or a Job. Any executor can resume a recovery from the record and fresh probes.
 
 mod abort;
+mod binlog_sync;
 mod blocked;
 #[cfg(feature = "testing")]
 mod canonical;

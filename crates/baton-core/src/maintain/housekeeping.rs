@@ -11,10 +11,11 @@ mod reconnecting;
 mod rejoined;
 mod settings;
 mod succession;
+mod temporary;
 mod unacknowledged;
 mod workload;
 
-pub use self::{failover::fences, succession::succession};
+pub use self::{failover::fences, succession::succession, temporary::undo_temporary};
 use self::{
     failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,

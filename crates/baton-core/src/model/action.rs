@@ -182,6 +182,19 @@ pub enum Action {
         /// The scheduled events that now run on the new primary.
         events: BTreeSet<EventName>,
     },
+    /// Start a [source test](super::observation::SourceTest). The replica's own channel is not changed.
+    StartSourceTest {
+        /// The source, as it is configured on the replica's channel.
+        source: ServerAddr,
+    },
+    /// Stop a source test that is still connecting. MySQL needs two seconds for this, and the action does not wait.
+    StopSourceTest,
+    /// Remove the channel of a source test.
+    RemoveSourceTest,
+    /// Stop syncing the binary log at each commit, if `sync_binlog` is 1.
+    DeferBinlogSync,
+    /// Undo [`Self::DeferBinlogSync`]. The next commit syncs everything that was written in between.
+    RestoreBinlogSync,
 }
 
 impl Action {
@@ -227,6 +240,11 @@ impl Action {
             Self::ReleaseFeed { .. } => "ReleaseFeed",
             Self::RestoreEvents { .. } => "RestoreEvents",
             Self::DisableEvents { .. } => "DisableEvents",
+            Self::StartSourceTest { .. } => "StartSourceTest",
+            Self::StopSourceTest => "StopSourceTest",
+            Self::RemoveSourceTest => "RemoveSourceTest",
+            Self::DeferBinlogSync => "DeferBinlogSync",
+            Self::RestoreBinlogSync => "RestoreBinlogSync",
         }
     }
 }

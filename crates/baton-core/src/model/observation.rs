@@ -4,20 +4,24 @@
 //! evidence too, so failure kinds are never merged into a single "down" state (safety.md, "Deciding that a primary is
 //! dead", 1).
 
+mod apply_rate;
 mod failure;
 mod filters;
 mod holder;
 mod setup;
+mod source_test;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    apply_rate::ApplyRate,
     failure::{Failure, FailureKind},
     filters::{FilterKind, Filters},
     holder::{Holder, HolderKind},
-    setup::{ChannelSetup, EventName, Events, Lock, Login, Setup},
+    setup::{BinlogSync, ChannelSetup, EventName, Events, Lock, Login, Setup},
+    source_test::SourceTest,
 };
 
 use super::{gtid::GtidSet, id::ServerAddr, time::Mono, version::Version};
@@ -75,6 +79,9 @@ pub struct Observation {
     /// Configuration that decides whether a failover can work.
     #[serde(default)]
     pub setup: Setup,
+    /// The speed of the applier, measured over this probe and earlier ones.
+    #[serde(default, skip_serializing_if = "ApplyRate::is_unmeasured")]
+    pub apply_rate: ApplyRate,
 }
 
 /// The part of a server's replication that does not belong to this cluster. [`Scope`] separates it from the rest.

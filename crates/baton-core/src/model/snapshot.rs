@@ -10,6 +10,7 @@ pub mod lost_transactions;
 mod recreated;
 pub mod scope;
 mod scoping;
+mod source_test;
 mod stall;
 #[cfg(test)]
 mod tests;
@@ -23,15 +24,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::stall::Stall;
 use self::{
     awaited::Awaited, contact::SourceContact, lost_transactions::LostTransactions, scope::Scope, workload::Workload,
 };
+pub use self::{source_test::TestStart, stall::Stall};
 use super::{
     gtid::GtidSet,
     id::ServerAddr,
     membership::MembershipState,
-    observation::{Channel, Failure, FailureKind, Observation, ProbeResult, Receiver, SemiSyncSource},
+    observation::{ApplyRate, Channel, Failure, FailureKind, Observation, ProbeResult, Receiver, SemiSyncSource},
     time::Mono,
     version::Flavor,
 };
@@ -93,6 +94,9 @@ pub struct ServerState {
     /// Whether discovery added the address only because a client at that host reads a binary log.
     #[serde(default)]
     pub listed: bool,
+    /// The start of the server's source test. `None` if it has none, or had it at its first probe already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_test: Option<TestStart>,
 }
 
 /// The reachability of a server according to its latest probe.
@@ -143,12 +147,14 @@ impl ServerState {
             return;
         }
         match probe {
-            Ok(observation) => {
+            Ok(mut observation) => {
+                observation.apply_rate = ApplyRate::after(self.last.as_ref(), &observation);
                 let returned = self.mute_looks > 0;
                 if self.last.as_ref().is_none_or(|last| shows_contact(last, &observation)) {
                     self.heard_at = Some(observation.at);
                 }
                 self.hearing = SourceContact::all(&self.hearing, self.last.as_ref(), &observation);
+                self.track_source_test(&observation);
                 let closed = !observation.settings.writable();
                 self.closed_since = closed.then(|| self.closed_since(&observation));
                 self.opened_with = self.opened_with(closed, returned);

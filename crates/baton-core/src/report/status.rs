@@ -178,6 +178,8 @@ pub struct ClusterView {
     pub held_back: Option<AnalysisView>,
     /// The predicted result of a failover that starts now.
     pub readiness: Readiness,
+    /// The expected duration of that failover in seconds, or `None` if it has no candidate.
+    pub expected_failover_s: Option<u64>,
     /// Condition: the primary accepts writes.
     pub writable: ConditionValue,
     /// Condition: every replica replicates.

@@ -307,6 +307,7 @@ fn observation(name: &str, number: u32) -> Observation {
         open_at_start: Vec::new(),
         full: false,
         no_account: false,
+        apply_rate: Default::default(),
         holders: Some(Vec::new()),
         outside: Default::default(),
         setup: Default::default(),

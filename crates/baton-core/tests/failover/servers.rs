@@ -201,6 +201,7 @@ impl Server {
             open_at_start: Vec::new(),
             full: false,
             no_account: false,
+            apply_rate: Default::default(),
             holders: Some(Vec::new()),
             outside: Default::default(),
             setup: Default::default(),

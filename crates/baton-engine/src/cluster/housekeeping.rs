@@ -23,6 +23,10 @@ const ACTION_TIMEOUT_MS: u64 = 3000;
 const ACTION_RETRY_MS: u64 = 2000;
 /// Minimum time between two receiver restarts on one server, in milliseconds.
 const RESTART_MS: u64 = 30_000;
+/// Minimum time between two source tests on one server, in milliseconds.
+const SOURCE_TEST_MS: u64 = 5000;
+/// Backoff after stopping a source test, in milliseconds. `CHANGE REPLICATION SOURCE` would block until it has stopped.
+const SOURCE_TEST_STOP_MS: u64 = 2200;
 /// Minimum time between two changes of one server's replication settings, in milliseconds.
 const SETTINGS_MS: u64 = 5000;
 /// Backoff after changing a server's semi-sync settings, in milliseconds. The status variables can lag behind the
@@ -83,6 +87,9 @@ impl Backoff {
             Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
             Action::AllowConnections { .. } => (CONNECTIONS_MS, ACTION_RETRY_MS),
             Action::EmptyCommit => (COMMIT_MS, ACTION_RETRY_MS),
+            // If a test cannot start, the restart of the receiver takes its place.
+            Action::StartSourceTest { .. } => (0, 0),
+            Action::StopSourceTest => (SOURCE_TEST_STOP_MS, ACTION_RETRY_MS),
             // Actions on feeds and scheduled events have their own backoff. Their failure must not delay other actions
             // on the server.
             _ if moves_workload(action) => (0, 0),
@@ -90,6 +97,7 @@ impl Backoff {
         };
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
+            Action::StartSourceTest { .. } => (SOURCE_TEST_MS, SOURCE_TEST_MS),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),
             Action::RestoreEvents { .. } | Action::DisableEvents { .. } => (WORKLOAD_MS, WORKLOAD_MS),
             _ => (0, 0),

@@ -28,6 +28,7 @@ use super::{
     server::{index_of, life_of},
     sim::Sim,
     statements::{Response, Statement},
+    untuned::Temporary,
 };
 
 /// An operator's connection to a server. Dropping it closes the session, unless the server is unreachable.
@@ -266,6 +267,11 @@ impl RunningAction<'_> {
             }
             Action::Repoint { source, semi_sync } => self.repoint(source, *semi_sync, None).await?,
             Action::Join { source, has } => self.repoint(source, Some(true), Some(has)).await?,
+            Action::StartSourceTest { source } => self.temporary(Temporary::StartTest(source.clone())).await?,
+            Action::StopSourceTest => self.temporary(Temporary::StopTest).await?,
+            Action::RemoveSourceTest => self.temporary(Temporary::RemoveTest).await?,
+            Action::DeferBinlogSync => self.temporary(Temporary::DeferSync(true)).await?,
+            Action::RestoreBinlogSync => self.temporary(Temporary::DeferSync(false)).await?,
             // Simulated servers always have the correct replication settings.
             Action::EnforceReplicationSettings { .. } => {}
             Action::StartReplication
@@ -280,6 +286,10 @@ impl RunningAction<'_> {
             | Action::DelayReplication { .. } => unreachable!("the simulation never requests this action"),
         }
         self.probe().await
+    }
+
+    async fn temporary(&mut self, change: Temporary) -> Result<(), Failed> {
+        self.execute(Statement::Temporary(change)).await
     }
 
     fn left_ms(&self) -> u64 {

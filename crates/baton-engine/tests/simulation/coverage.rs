@@ -11,16 +11,20 @@ pub struct Coverage {
     pub relay_logs_lost: bool,
     pub rebuilt: bool,
     pub clone_interrupted: bool,
+    pub source_tested: bool,
+    pub sync_deferred: bool,
 }
 
 pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
 pub const REBUILT: &str = "an old primary was rebuilt and replicates";
 pub const CLONE_INTERRUPTED: &str = "an interrupted clone left a server empty";
+pub const SOURCE_TESTED: &str = "the primary changed after a source test";
+pub const SYNC_DEFERRED: &str = "a replica applied a backlog with deferred syncing";
 
 impl Fleet {
     /// Returns every situation, and whether this run reached it.
     pub fn situations(&self) -> Vec<(&'static str, bool)> {
-        let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost, rebuilt, clone_interrupted } =
+        let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost, rebuilt, clone_interrupted, .. } =
             self.coverage;
         let first = &self.servers[0];
         let replaced = self.servers[1..].iter().any(|server| server.opened > 0);
@@ -38,6 +42,8 @@ impl Fleet {
             ("MariaDB discarded a relay log with confirmed writes", relay_logs_lost),
             (REBUILT, rebuilt),
             (CLONE_INTERRUPTED, clone_interrupted),
+            (SOURCE_TESTED, replaced && self.coverage.source_tested),
+            (SYNC_DEFERRED, replaced && self.coverage.sync_deferred),
         ]
     }
 }

@@ -69,6 +69,8 @@ pub struct Fleet {
     /// Broken network links. Traffic from the first server to the second is dropped.
     pub cut: BTreeSet<(usize, usize)>,
     pub heartbeat_ms: u64,
+    /// Whether the servers can run source tests and defer syncing.
+    pub untuned: bool,
     /// Whether servers report their connected replicas, which enables discovery.
     pub lists_replicas: bool,
     /// Whether lossless semi-sync is in effect, so that no confirmed commit may be lost.
@@ -107,6 +109,7 @@ impl Fleet {
             servers,
             cut: BTreeSet::new(),
             heartbeat_ms,
+            untuned: false,
             lists_replicas: false,
             semi_sync,
             queue: BTreeMap::new(),

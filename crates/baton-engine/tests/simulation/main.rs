@@ -23,11 +23,11 @@ mod world;
 
 use baton_core::model::gtid::GtidSet;
 use world::{
-    coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT},
+    coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT, SOURCE_TESTED, SYNC_DEFERRED},
     run::{self, run},
     scenario::{
         AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, REBUILDS_FROM,
-        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
+        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM, ZONED_FROM,
     },
     sim::State,
     statements::{Response, Statement},
@@ -82,6 +82,7 @@ fn some_seeds_pass() {
         STALLED_FROM,
         INSTALLATIONS_FROM,
         REBUILDS_FROM,
+        UNTUNED_FROM,
     ];
     for first in kinds {
         let summary = sweep::sweep(first..=first + SEEDS / 2, 2);
@@ -90,8 +91,11 @@ fn some_seeds_pass() {
         let failed = summary.failures.first().map(|(seed, _)| failure_report(*seed));
         assert!(failed.is_none(), "{}", failed.unwrap_or_default());
         for (situation, seeds) in &summary.situations {
-            let range =
-                if [REBUILT, CLONE_INTERRUPTED].contains(situation) { REBUILDS_FROM } else { INSTALLATIONS_FROM };
+            let range = match *situation {
+                REBUILT | CLONE_INTERRUPTED => REBUILDS_FROM,
+                SOURCE_TESTED | SYNC_DEFERRED => UNTUNED_FROM,
+                _ => INSTALLATIONS_FROM,
+            };
             assert!(first != range || *seeds > 0, "no seed in which {situation}: {summary}");
         }
         if first != INSTALLATIONS_FROM {

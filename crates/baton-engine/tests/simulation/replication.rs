@@ -206,6 +206,7 @@ impl Fleet {
 
     /// Recomputes which replicas receive traffic from their sources. Call this after anything that may change that.
     pub fn settle(&mut self) {
+        self.advance_source_tests();
         for replica in 0..self.servers.len() {
             let (live, now, heartbeat_ms) = (self.live(replica), self.now, self.heartbeat_ms);
             let runs = self.servers[replica].runs();

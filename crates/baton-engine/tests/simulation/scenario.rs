@@ -50,6 +50,8 @@ pub const STALLED_FROM: u64 = 130_000_000;
 pub const INSTALLATIONS_FROM: u64 = 140_000_000;
 /// First seed in which Baton rebuilds old primaries. This replaces the set-ups of `INSTALLATIONS_FROM`.
 pub const REBUILDS_FROM: u64 = 150_000_000;
+/// First seed with rare heartbeats, source tests and deferred syncing. These replace the rebuilds.
+pub const UNTUNED_FROM: u64 = 160_000_000;
 
 /// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;
@@ -106,11 +108,14 @@ impl Scenario {
         let long_outage = (INSTALLATIONS_FROM..REBUILDS_FROM).contains(&seed)
             && installation::draw(&mut Random::new(seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan);
         let rebuilds = match seed {
-            REBUILDS_FROM.. => {
+            REBUILDS_FROM..UNTUNED_FROM => {
                 Rebuilds::draw(&mut Random::new(!seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan)
             }
             _ => Rebuilds::default(),
         };
+        if seed >= UNTUNED_FROM {
+            fleet.untune(&mut Random::new(seed.rotate_left(1)));
+        }
         let mut state = State::new(fleet, Api::new(addr(0)), operators, Faults::planned(plan), random, log);
         (state.changes, state.long_outage, state.rebuilds) = (changes, long_outage, rebuilds);
         state.block_ms = policy.failover.block_ms;

@@ -173,6 +173,8 @@ pub struct Server {
     /// Whether `super_read_only` was on at boot and has not been set since, not even to the same value.
     pub read_only_since_boot: bool,
     pub clone: Option<CloneJob>,
+    pub source_test: Option<observation::SourceTest>,
+    pub sync_deferred: bool,
 }
 
 impl Server {
@@ -220,6 +222,8 @@ impl Server {
             without_rows: GtidSet::default(),
             read_only_since_boot: false,
             clone: None,
+            source_test: None,
+            sync_deferred: false,
         }
     }
 
@@ -264,7 +268,7 @@ impl Server {
         self.sessions.clear();
         self.lock = None;
         (self.arrived, self.begun) = (0, 0);
-        self.last_source = None;
+        (self.last_source, self.sync_deferred) = (None, false);
         self.interrupt_clone();
         if let Some(feed) = &mut self.feed {
             (feed.crashed, feed.running) = (feed.crashed || feed.running, false);
@@ -358,6 +362,7 @@ impl Server {
             open_at_start: Vec::new(),
             full: false,
             no_account: false,
+            apply_rate: Default::default(),
             holders: Some(Vec::new()),
             outside: Default::default(),
             setup: Default::default(),

@@ -19,6 +19,7 @@ use super::{
     fleet::Fleet,
     mariadb,
     server::{Channel, Server, Session, uuid},
+    untuned::Temporary,
 };
 
 /// Lock wait timeout of Baton's sessions, in milliseconds. See `crates/baton-mysql/src/dialect`.
@@ -68,6 +69,7 @@ pub enum Statement {
     ChangeSource(usize, usize),
     Feed(Change),
     Clone(CloneStatement),
+    Temporary(Temporary),
 }
 
 #[derive(Debug)]
@@ -111,6 +113,7 @@ impl Fleet {
                 false if since < *wait_ms => Response::Wait,
                 _ => Response::Done,
             },
+            Statement::Temporary(change) => self.done(|fleet| fleet.change_temporarily(index, change)),
             Statement::Feed(change) => self.change_feed(index, *change),
             Statement::Clone(statement) => self.execute_clone(index, session, statement),
             Statement::Offline(on) => self.offline(index, *on),
@@ -159,6 +162,7 @@ impl Fleet {
             seen.downstream = listed.map(below).chain(self.readers_of(index)).collect();
         }
         self.show_feed(index, &mut seen);
+        self.show_temporary(index, &mut seen);
         self.servers[index].show_filters(&mut seen);
         if self.servers[index].mariadb {
             self.servers[index].show_as_mariadb(&mut seen);
@@ -323,6 +327,9 @@ impl Fleet {
                 (server.writable_epoch, server.read_only_since_boot) = (writable_epoch, false);
                 self.openings += 1;
                 server.opened = self.openings;
+                if server.sync_deferred {
+                    self.fail(|| format!("I1: server {index} is writable and does not sync its binary log"));
+                }
                 self.check_single_writer(index, writable_epoch);
                 self.check_promotion(index, writable_epoch);
             }

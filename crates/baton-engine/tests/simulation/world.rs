@@ -36,4 +36,5 @@ pub mod statements;
 pub mod sweep;
 pub mod targeted;
 pub mod unanswered;
+pub mod untuned;
 pub mod writers;

@@ -4,7 +4,7 @@ use super::{account_name, identifier, quote, replica, seconds};
 use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
-    observation::{FilterKind, Filters},
+    observation::{FilterKind, Filters, SourceTest},
     version::{Flavor, Version},
 };
 
@@ -347,6 +347,21 @@ pub(crate) fn configure(
     parts.extend(options.iter().filter_map(|option| option.clause(version, prefix)));
     parts.extend(settings(version, prefix, config.heartbeat_ms, config.connect_retry_s, config.retry_count));
     format!("{verb} {}{}", parts.join(", "), for_channel(version, &config.channel))
+}
+
+/// Builds the statements that start a source test. `token` makes the user name and the password unique, so that the
+/// login fails and the `connection_control` plugin does not delay it as a repeated failure.
+///
+/// With the source's public key the login can be completed. An aborted one would count toward `max_connect_errors`.
+pub(crate) fn start_source_test(version: Version, source: &ServerAddr, token: u64) -> String {
+    let (verb, prefix) = change(version, SourceTest::CHANNEL);
+    let (host, port, channel) = (quote(source.host()), source.port(), for_channel(version, SourceTest::CHANNEL));
+    format!(
+        "{verb} {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = 'baton_test_{token:016x}', \
+         {prefix}_PASSWORD = '{token:x}', {prefix}_AUTO_POSITION = 1, GET_{prefix}_PUBLIC_KEY = 1, \
+         {prefix}_RETRY_COUNT = 1, {prefix}_CONNECT_RETRY = 1{channel}; START {} IO_THREAD{channel}",
+        replica(version)
+    )
 }
 
 /// Returns 1 if Baton's account can see the table that [`ACCOUNT`] reads. This is checked first, because the server

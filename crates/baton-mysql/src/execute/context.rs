@@ -8,7 +8,7 @@ use tokio::time::{Duration, Instant};
 use super::{MainSession, Sessions, inventory::Inventory, remaining_ms};
 use crate::{
     dialect::{
-        SemiSyncNaming,
+        SemiSyncNaming, binlog_sync,
         change::{self, Threads},
         errant, promotion,
     },
@@ -67,8 +67,7 @@ pub(super) struct ActionContext<'a> {
     pub(super) options: &'a Options,
     pub(super) inventory: &'a Mutex<Inventory>,
     pub(super) scope: Arc<Scope>,
-    /// Names of this cluster's channels at the last probe, or `None` if the server has no channel from outside the
-    /// cluster.
+    /// Names of this cluster's channels at the last probe, or `None` if the server has no other channel.
     pub(super) own_channels: Option<Vec<String>>,
     pub(super) until: Instant,
     /// Time at which the action was requested.
@@ -144,17 +143,17 @@ impl ActionContext<'_> {
             Action::ReleaseFeed { source } => self.release_feed(source).await?,
             Action::RestoreEvents { events } => self.restore_events(events).await?,
             Action::DisableEvents { events } => self.disable_events(events).await?,
+            Action::StartSourceTest { source } => self.start_source_test(source).await?,
+            Action::StopSourceTest => Box::pin(self.stop_source_test()).await?,
+            Action::RemoveSourceTest => self.remove_source_test().await?,
+            Action::DeferBinlogSync => self.execute("SET GLOBAL sync_binlog", &binlog_sync::defer()).await?,
+            Action::RestoreBinlogSync => self.execute("SET GLOBAL sync_binlog", &binlog_sync::restore()).await?,
             Action::DelayReplication { seconds } => self.delay(*seconds).await?,
             Action::EnforceReplicationSettings { heartbeat_ms, net_timeout_s } => {
                 self.enforce_settings(*heartbeat_ms, *net_timeout_s).await?;
             }
         }
-        // Clients may be waiting on these actions, and a quick probe shows everything that they change.
-        let quick = matches!(
-            action,
-            Action::BlockWrites | Action::WaitApplied { .. } | Action::Claim { .. } | Action::WriteEpoch { .. }
-        );
-        Ok(if quick { self.quick_probe().await? } else { self.probe().await? })
+        Ok(if ends_with_quick_probe(action) { self.quick_probe().await? } else { self.probe().await? })
     }
 
     /// Takes a full probe in this session.
@@ -176,7 +175,8 @@ impl ActionContext<'_> {
         let mut observed = probe::take(session, cache, probe, move || now()).await?;
         self.scope.apply(self.addr, &mut observed);
         let names = || observed.channels.iter().map(|channel| channel.name.clone()).collect();
-        self.own_channels = (!observed.outside.channels.is_empty()).then(names);
+        let has_others = !observed.outside.channels.is_empty() || observed.setup.source_test.is_some();
+        self.own_channels = has_others.then(names);
         Ok(observed)
     }
 
@@ -245,6 +245,13 @@ impl ActionContext<'_> {
         let rows = self.query(label, text).await?;
         Ok(rows.iter().filter_map(|row| Named(row).number(&["id"])).collect())
     }
+}
+
+/// Returns whether clients may be waiting for the action, and a quick probe shows everything that it changes.
+fn ends_with_quick_probe(action: &Action) -> bool {
+    use Action::{BlockWrites, Claim, DeferBinlogSync, RestoreBinlogSync, StartSourceTest, WaitApplied, WriteEpoch};
+    matches!(action, BlockWrites | WaitApplied { .. } | Claim { .. } | WriteEpoch { .. })
+        || matches!(action, StartSourceTest { .. } | DeferBinlogSync | RestoreBinlogSync)
 }
 
 /// Classifies a statement's error. A missed deadline is a failed precondition, and any other MySQL error is a refusal.

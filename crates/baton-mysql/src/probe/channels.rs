@@ -7,7 +7,7 @@ use crate::{definition, dialect::probe::Part, rows::Named};
 use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
-    observation::{Channel, ChannelSetup, Receiver, ThreadError},
+    observation::{Channel, ChannelSetup, Receiver, SourceTest, ThreadError},
     version::Flavor,
 };
 
@@ -21,7 +21,24 @@ impl ProbeResult {
             }
             Some(channel)
         };
-        self.rows(Part::Channels).iter().map(channel).collect()
+        self.rows(Part::Channels).iter().filter(|row| !definition::is_source_test(row)).map(channel).collect()
+    }
+
+    pub(super) fn source_test(&self) -> Option<SourceTest> {
+        let status = self.rows(Part::Channels).iter().find(|row| definition::is_source_test(row))?;
+        let row = Named(status);
+        Some(SourceTest {
+            source: definition::source(status),
+            receiver: receiver(&row.text(&["Replica_IO_Running", "Slave_IO_Running"]).unwrap_or_default()),
+            error: thread_error(&row, "Last_IO_Errno", "Last_IO_Error"),
+        })
+    }
+
+    /// Returns whether a source test is possible, and would take the same network path as the server's channels.
+    pub(super) fn tests_source(&self) -> bool {
+        let is_set = |row: &Row, names: &[&str]| Named(row).text(names).is_some_and(|value| !value.is_empty());
+        let own_path = |row: &Row| is_set(row, &["Source_Bind", "Master_Bind"]) || is_set(row, &["Network_Namespace"]);
+        self.version.has_public_key_request() && !self.rows(Part::Channels).iter().any(own_path)
     }
 
     fn channel(&self, row: &Named<'_>, cache: &mut ProbeCache) -> Option<Channel> {

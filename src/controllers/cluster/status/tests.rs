@@ -40,6 +40,7 @@ fn server_view(text: &str, role: Role) -> ServerView {
 pub(crate) fn view() -> ClusterView {
     let yes = |reason, message: &str| ConditionValue::new(Some(true), reason, message);
     ClusterView {
+        expected_failover_s: None,
         name: None,
         domain: None,
         primary: Some(addr("db-1:3306")),

@@ -1,5 +1,5 @@
-//! Publishes the replication lag of a cluster as a metric. Lag changes with every probe, so it is not part of the
-//! cluster view from which the status is written.
+//! Publishes the replication lag of a cluster and its expected failover time as metrics. Both change with every probe,
+//! so they are not taken from the cluster view from which the status is written.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,9 +21,13 @@ pub(super) async fn measure(registry: ClusterRegistry, metrics: Arc<Metrics>, ke
                 // the `for` timer of a pending alert.
                 if let Some(state) = handle.query().await {
                     metrics.replica_lag(&key, state.worst_lag());
+                    metrics.expected_failover(&key, state.expected_failover_s());
                 }
             }
-            None => metrics.replica_lag(&key, None),
+            None => {
+                metrics.replica_lag(&key, None);
+                metrics.expected_failover(&key, None);
+            }
         }
         sleep(INTERVAL).await;
     }

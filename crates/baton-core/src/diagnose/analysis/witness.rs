@@ -4,6 +4,7 @@
 use super::{
     Context,
     evidence::{Evidence, receiver},
+    source_test,
 };
 use crate::model::{
     id::ServerAddr,
@@ -91,7 +92,10 @@ fn evaluate_channel(
     if channel.receiver == Receiver::Running {
         let heard_at = known.heard_at.unwrap_or(seen.at).max(cx.snapshot.watching_since).max(back.unwrap_or_default());
         // Measure up to the start of the probe, because a slow probe may show the state at that time.
-        return running(cx, channel, seen.began().since_ms(heard_at), contact_since_failure);
+        let by_heartbeats = running(cx, channel, seen.began().since_ms(heard_at), contact_since_failure);
+        let undecided = matches!(by_heartbeats.0, Verdict::Waiting | Verdict::NoHeartbeats);
+        let by_test = source_test::verdict(suspect, state, channel, &cx.policy.detection);
+        return by_test.filter(|_| undecided).unwrap_or(by_heartbeats);
     }
     let receiver_state = receiver(channel);
     if contact_since_failure && known.lost_at.is_none() && channel.receiver == Receiver::Connecting {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{CatchUp, Chosen, SelectionInput, cannot_follow, errant, handicap, loss, rank, rule_of};
+use super::{CatchUp, Chosen, SelectionInput, cannot_follow, errant, handicap, loss, rule_of};
 use crate::{
     failover::recovery::Loss,
     model::{gtid::GtidSet, id::ServerAddr, observation::Observation, version::Flavor},
@@ -38,7 +38,7 @@ pub(super) fn catch_up_candidate(
     let able = eligible.iter().copied().filter(can);
     let best = match input.wanted {
         Some(wanted) => able.into_iter().find(|addr| *addr == wanted)?,
-        None => able.filter_map(|addr| Some((rank(input, addr)?, addr))).min()?.1,
+        None => super::best(input, &able.collect::<Vec<_>>())?,
     };
     let rule =
         |addr: &ServerAddr| input.replicas.get(addr).map(|seen| (handicap(seen), rule_of(addr, seen, input.policy)));

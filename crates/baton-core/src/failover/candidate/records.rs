@@ -17,7 +17,7 @@ pub(super) fn records(
 ) -> Vec<CandidateRecord> {
     let of_replica = |(addr, seen): (&ServerAddr, &Observation)| {
         let rule = rule_of(addr, seen, input.policy);
-        let unapplied = seen.total().subtract(&seen.executed).count();
+        let unapplied = seen.unapplied();
         let eligible = || format!("promotion rule {rule:?}, {} left to apply", counted(unapplied, "transaction"));
         let (verdict, reason) = match exclusions.get(addr) {
             Some(reason) => (Verdict::Excluded, reason.clone()),

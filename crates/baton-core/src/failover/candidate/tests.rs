@@ -320,3 +320,33 @@ fn previously_chosen_server_with_a_waiting_epoch_write_ranks_first() {
         assert_eq!(decision.outcome.map(|chosen| chosen.server), Ok(addr(waits)));
     }
 }
+
+/// Returns the choice between `r1`, which is in the primary's zone, and `r2`. Each has a backlog of 20,000
+/// transactions, and applied the given number in the last second.
+fn chosen_by_speed(applied: [u64; 2], r2_zone: &str) -> ServerAddr {
+    let change = |cluster: &mut Cluster, policy: &mut Policy| {
+        policy.servers.entry(addr("r1")).or_default().promotion = None;
+        policy.servers.entry(addr("r3")).or_default().promotion = Some(PromotionRule::MustNot);
+        for (name, zone) in [("p", "a"), ("r1", "a"), ("r2", r2_zone)] {
+            policy.servers.entry(addr(name)).or_default().zone = Some(zone.to_owned());
+        }
+        cluster.server("p").observation.executed = transactions(1, 50_000);
+        for before in [applied, [0, 0]] {
+            cluster.advance(1000);
+            for (name, before) in ["r1", "r2"].into_iter().zip(before) {
+                let seen = &mut cluster.server(name).observation;
+                (seen.executed, seen.channels[0].received) =
+                    (transactions(1, 30_000 - before), transactions(1, 50_000));
+            }
+            cluster.look();
+        }
+    };
+    chosen(change).0.unwrap()
+}
+
+#[test]
+fn replica_that_finishes_first_is_chosen_unless_the_zone_costs_little() {
+    assert_eq!(chosen_by_speed([4000, 5000], "a"), addr("r2"));
+    assert_eq!(chosen_by_speed([4000, 5000], "b"), addr("r1"));
+    assert_eq!(chosen_by_speed([1000, 5000], "b"), addr("r2"));
+}

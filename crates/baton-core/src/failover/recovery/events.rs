@@ -8,7 +8,7 @@ use super::{
 use crate::model::{
     action::{Action, ActionError},
     id::ServerAddr,
-    observation::Observation,
+    observation::{ApplyRate, Observation},
     snapshot::lost_transactions::LostTransactions,
     time::Mono,
 };
@@ -101,7 +101,8 @@ impl Machine {
                 let displaced = displaced(member, probe, self.record.server_uuids.get(server));
                 member.forgot =
                     LostTransactions::fold(member.forgot.take(), member.probe.as_ref(), probe, returned).or(displaced);
-                member.probe = Some((**probe).clone());
+                let apply_rate = ApplyRate::after(member.probe.as_ref(), probe);
+                member.probe = Some(Observation { apply_rate, ..(**probe).clone() });
                 member.error = None;
                 member.failures = 0;
 

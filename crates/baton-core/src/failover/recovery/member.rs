@@ -97,6 +97,8 @@ pub(super) struct Changes {
     pub(super) maybe_writable: bool,
     /// This recovery fenced the server, so `offline_mode` is on.
     pub(super) fenced: bool,
+    /// This executor tried to defer the syncing of the server's binary log.
+    pub(super) sync_deferred: bool,
 }
 
 /// Writes that a promotion may have caused on a server. The value never decreases.
@@ -212,6 +214,7 @@ impl Member {
         changes.needs_restore |= matches!(action, Action::StopReceiver | Action::Join { .. }) && !self.in_maintenance;
         changes.repointed |= matches!(action, Action::Repoint { .. } | Action::Join { .. });
         changes.maybe_writable |= *action == Action::Unfence;
+        changes.sync_deferred |= *action == Action::DeferBinlogSync;
         changes.promotion = changes.promotion.max(match action {
             Action::WriteEpoch { .. } => PromotionWrites::EpochSent,
             Action::Unfence => PromotionWrites::Possible,

@@ -86,6 +86,12 @@ impl Machine {
         }
     }
 
+    /// Checks whether a direct fence has a chance. It has none if the old primary was declared dead and has not
+    /// responded since.
+    pub(super) fn old_may_respond(&self) -> bool {
+        self.forced.is_some() || self.old.was_writable || self.old.writable.is_some() || self.old.read_only.is_some()
+    }
+
     pub(super) fn fence_old(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let due = !self.old.down && !self.old.fenced && !self.write_block_suffices();
         if due && self.policy.failover.old_primary != OldPrimary::Leave {

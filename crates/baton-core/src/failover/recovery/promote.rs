@@ -106,6 +106,9 @@ impl Machine {
             self.promotion.step =
                 if self.take_early_lock(new_primary, gate.now) { self.step_after_lock() } else { PromotionStep::Claim };
         }
+        if let Some(step) = self.restore_binlog_sync(new_primary).filter(|_| holds(Rule::SyncFirst)) {
+            return Some(step);
+        }
         let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
         if lease_ms < MARGIN_MS {
             return None;
@@ -133,7 +136,7 @@ impl Machine {
             // it, it could accept their writes and serve stale reads.
             PromotionStep::Unfence if self.old_still_routed(gate) && holds(Rule::WithdrawFirst) => None,
             PromotionStep::Unfence => {
-                let fencing = self.in_flight.contains_key(&self.record.old_primary);
+                let fencing = self.in_flight.contains_key(&self.record.old_primary) && self.old_may_respond();
                 let patience_ms = if self.record.wait_count > 0 { FENCE_MS } else { MARGIN_MS };
                 let fence_gave_up = gate.now.since_ms(self.clock.stage_since) >= patience_ms;
                 (!fencing || fence_gave_up).then_some((Action::Unfence, ACTION_MS.min(lease_ms)))
@@ -150,9 +153,9 @@ impl Machine {
     /// Checks whether another candidate has every transaction of the chosen server and fewer left to apply. Thread
     /// state is ignored, because an applier on a full disk appears to run while it waits forever.
     fn has_substitute(&self, new_primary: &ServerAddr) -> bool {
-        let left = |probe: &Observation| probe.total().subtract(&probe.executed).count();
-        self.detached_probe(new_primary)
-            .is_some_and(|stuck| self.equivalent_candidates(new_primary).any(|probe| left(probe) < left(stuck)))
+        self.detached_probe(new_primary).is_some_and(|stuck| {
+            self.equivalent_candidates(new_primary).any(|probe| probe.unapplied() < stuck.unapplied())
+        })
     }
 
     /// Returns the probe of a replica, if it no longer receives from the old primary.
@@ -180,6 +183,9 @@ impl Machine {
         }
         if probe.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_none()) {
             return Some((Action::StartApplier, ACTION_MS));
+        }
+        if let Some(step) = self.defer_binlog_sync(server) {
+            return Some(step);
         }
         if gate.now.since_ms(self.clock.progress_at) >= DRAIN_STUCK_MS {
             self.report_stuck_applier(server, gate);

@@ -75,7 +75,8 @@ impl Machine {
         let waits = member.probe.as_ref().filter(|probe| source_side_on(probe)).map(source_side_off);
         let reopen = member.changes.fenced.then_some(Action::SetReadOnly);
         let drain = if undrained { None } else { self.drain(addr, gate) };
-        let (action, timeout_ms) = match (drain.filter(|_| holds(Rule::DrainBeforeRepoint)), waits.or(reopen)) {
+        let drain = drain.filter(|_| holds(Rule::DrainBeforeRepoint)).or_else(|| self.restore_binlog_sync(addr));
+        let (action, timeout_ms) = match (drain, waits.or(reopen)) {
             (Some(step), _) => step,
             (None, Some(action)) => (action, ACTION_MS),
             (None, None) => (Action::Repoint { source: new_primary, semi_sync: acks }, ACTION_MS.saturating_mul(2)),

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Downstream, Filters};
+use super::{Downstream, Filters, SourceTest};
 use crate::model::time::Mono;
 
 /// Configuration of one server. The default describes a server with nothing unusual.
@@ -59,6 +59,24 @@ pub struct Setup {
     /// The server's `Uptime` in seconds at the first probe on this connection, and the time of that probe.
     #[serde(skip)]
     pub uptime: Option<(u64, Mono)>,
+    /// Whether the server can run a [`SourceTest`].
+    pub tests_source: bool,
+    /// The temporary channel of a source test, if the server has one. It is not among the server's channels.
+    pub source_test: Option<SourceTest>,
+    /// Whether Baton may defer, or has deferred, the syncing of the binary log.
+    pub binlog_sync: BinlogSync,
+}
+
+/// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (safety.md, "Failing over", 13).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum BinlogSync {
+    /// Baton leaves `sync_binlog` alone. Either it is not 1, or a host crash could then corrupt the server's data.
+    #[default]
+    Fixed,
+    /// `sync_binlog` is 1, and InnoDB alone keeps the rows and their GTIDs through a host crash (M11).
+    Deferrable,
+    /// Baton has raised `sync_binlog`, and must set it to 1 again.
+    Deferred,
 }
 
 impl Setup {

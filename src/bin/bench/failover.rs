@@ -1,0 +1,143 @@
+//! Measures the write gap of one scenario, on new servers for each failover.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    path::Path,
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
+
+use anyhow::Context;
+use baton::testing::{
+    folder::Folder,
+    kubernetes::{Kubernetes, condition},
+    series::Series,
+    topology::{Options, Place, Topology},
+    trial::{Fault, Trial},
+    writers::Config,
+};
+use serde_json::json;
+
+use super::{
+    NAME, Settings, load,
+    manager::{self, Manager},
+    scenario::Scenario,
+    service::ServiceClients,
+    table::{Run, Table},
+};
+
+/// Timeout of every wait in a run.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
+/// Time for Baton to correct the replicas' settings, and for kube-proxy to become idle, in milliseconds.
+const SETTLE_MS: u64 = 3000;
+
+/// Number of clusters that were created. It gives each its own name.
+static CLUSTERS: AtomicU32 = AtomicU32::new(0);
+
+/// Runs a scenario for each program that takes part in it. The programs alternate, so that they meet the same machine.
+pub(crate) async fn measure(
+    settings: &Settings,
+    kubernetes: &Kubernetes,
+    scenario: &Scenario,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    for manager in (0..settings.runs).flat_map(|_| settings.managers()) {
+        let run = match &manager {
+            Manager::Baseline(_) if !scenario.baseline => continue,
+            Manager::Orchestrator(_) if scenario.like != Some(scenario.name) => continue,
+            Manager::Baton(program) | Manager::Baseline(program) => {
+                let _operator = manager::operator(program, NAME, &[])?;
+                Box::pin(by_baton(kubernetes, scenario, Some(&settings.kube_proxy))).await
+            }
+            Manager::Orchestrator(program) => Box::pin(by_orchestrator(program, scenario)).await,
+        };
+        let run =
+            run.with_context(|| format!("{} with {}; the logs are in target/bench", scenario.name, manager.name()))?;
+        eprintln!("{} with {}: {run:.0?}", scenario.name, manager.name());
+        table.add_failover(scenario, &manager, run);
+    }
+    Ok(())
+}
+
+async fn start_servers(scenario: &Scenario, more: impl FnOnce(&mut Options)) -> anyhow::Result<Topology> {
+    let mut options = Options { place: Place::Network, ..Options::new(Series::Mysql80, 3) };
+    options.semi_sync_acks = scenario.semi_sync.then_some(1);
+    // The test fixtures shrink these. They are set to MySQL's defaults again.
+    let defaults =
+        ["--innodb-buffer-pool-size=128M", "--innodb-log-buffer-size=16M", "--innodb-redo-log-capacity=100M"];
+    options.more = defaults.map(str::to_owned).into();
+    more(&mut options);
+    let topology = Topology::start(&options).await?;
+    load::prepare(scenario.load, &topology).await?;
+    Ok(topology)
+}
+
+/// Starts the direct clients, and waits for a random part of a second, so that the fault falls anywhere between probes.
+async fn start_clients(topology: Topology) -> anyhow::Result<Trial> {
+    let config = Config { writers: 4, pooled: true, ..Config::new(topology.addresses()) };
+    let trial = Trial::begin(topology, config).await?;
+    tokio::time::sleep(Duration::from_millis(SETTLE_MS + RandomState::new().hash_one(0) % 1000)).await;
+    Ok(trial)
+}
+
+async fn finish(trial: Trial) -> anyhow::Result<(Run, Topology)> {
+    let (report, topology) = trial.finish(DEADLINE).await?;
+    Ok((Run { direct_ms: report.gap.gap_ms, service_ms: None, lost: report.verdict.lost.len() }, topology))
+}
+
+async fn by_orchestrator(program: &Path, scenario: &Scenario) -> anyhow::Result<Run> {
+    // With MySQL's default settings, orchestrator would need a minute to notice a silent primary.
+    let tune = |options: &mut Options| {
+        (options.heartbeat_ms, options.net_timeout_s, options.connect_retry_s) = (Some(1000), Some(4), Some(1));
+    };
+    let (topology, folder) = (start_servers(scenario, tune).await?, Folder::new()?);
+    let _orchestrator = manager::orchestrator(program, folder.path(), &topology.addresses()).await?;
+    let mut trial = start_clients(topology).await?;
+    let _load = load::start(scenario.load, &trial.topology).await?;
+    trial.strike(scenario.fault)?;
+    Ok(finish(trial).await?.0)
+}
+
+/// Lets the running operators fail a new cluster over. With `kube_proxy`, clients also write through its Service.
+pub(crate) async fn by_baton(
+    kubernetes: &Kubernetes,
+    scenario: &Scenario,
+    kube_proxy: Option<&Path>,
+) -> anyhow::Result<Run> {
+    let name = format!("shop-{}", CLUSTERS.fetch_add(1, Ordering::Relaxed));
+    let topology = start_servers(scenario, |_| {}).await?;
+    let mut spec = json!({"routing": {"primaryService": name}});
+    if scenario.fast {
+        spec["detection"] = json!({"tier": "Fast", "replicationSettings": "Enforce"});
+    }
+    kubernetes.apply_cluster(&name, &topology.addresses(), NAME, &spec).await?;
+    kubernetes.wait("MysqlCluster", &name, "FailoverReady", DEADLINE, |it| condition(it, "FailoverReady")).await?;
+    let service = match kube_proxy {
+        Some(program) => Some(ServiceClients::start(kubernetes, program, &name, scenario.tuned_service).await?),
+        None => None,
+    };
+    let mut trial = start_clients(topology).await?;
+    let _load = load::start(scenario.load, &trial.topology).await?;
+    trial.strike(scenario.fault)?;
+    if scenario.fault == Fault::Switchover {
+        let request = json!({"apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
+            "metadata": {"name": name}, "spec": {"clusterName": name}});
+        kubernetes.apply("MysqlSwitchover", request).await?;
+    }
+    let (mut run, _servers) = finish(trial).await?;
+    if let Some(service) = service {
+        run.service_ms = Some(service.gap_ms().await?);
+    }
+    remove(kubernetes, &name).await?;
+    Ok(run)
+}
+
+/// Saves the record of the failover, whose steps are its profile. Then deletes the cluster.
+async fn remove(kubernetes: &Kubernetes, name: &str) -> anyhow::Result<()> {
+    let record = kubernetes.failover_of(name).await?.and_then(|record| record.metadata.name).context("no record")?;
+    let done = |record: &kube::core::DynamicObject| record.data["status"]["phase"] == "Succeeded";
+    let record = kubernetes.wait("MysqlFailover", &record, "Succeeded", DEADLINE, done).await?;
+    std::fs::write(format!("target/bench/{name}.json"), serde_json::to_vec_pretty(&record.data)?)?;
+    kubernetes.delete("MysqlCluster", name).await?;
+    Ok(())
+}

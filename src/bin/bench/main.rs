@@ -1,0 +1,102 @@
+//! The benchmark of `make bench`: failovers and the cost of monitoring, for Baton and for orchestrator, in one run.
+//! It prints the table of docs/performance.md. `dev/bench.sh` provides the API server and the network namespace.
+#![allow(clippy::print_stdout, clippy::print_stderr)]
+
+mod failover;
+mod fleet;
+mod load;
+mod manager;
+mod monitoring;
+mod scenario;
+mod service;
+mod stand_in;
+mod table;
+mod usage;
+
+use std::path::{Path, PathBuf};
+
+use baton::testing::kubernetes::Kubernetes;
+use clap::{Args, Parser};
+
+use self::{manager::Manager, scenario::SCENARIOS, table::Table};
+
+/// Name of the namespace and of the credentials Secret.
+const NAME: &str = "bench";
+
+#[derive(Debug, Parser)]
+enum Command {
+    /// Run the benchmark.
+    Run(Settings),
+    /// Write through a Service until the primary has changed, and print the write gap.
+    #[command(hide = true)]
+    Client(service::ClientArgs),
+    /// Serve stand-ins for MySQL servers.
+    #[command(hide = true)]
+    StandIn(stand_in::Args),
+}
+
+#[derive(Debug, Args)]
+struct Settings {
+    /// Names of the cases to run. The default is all.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<String>,
+    /// Number of failovers per case. The table shows their median.
+    #[arg(long, default_value_t = 3)]
+    runs: u32,
+    /// The operator.
+    #[arg(long, default_value = "target/release/baton")]
+    operator: PathBuf,
+    /// An earlier build of the operator to compare with.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
+    /// An orchestrator binary to compare with.
+    #[arg(long, env = "ORCHESTRATOR")]
+    orchestrator: Option<PathBuf>,
+    /// The kube-proxy binary.
+    #[arg(long)]
+    kube_proxy: PathBuf,
+}
+
+impl Settings {
+    fn includes(&self, case: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|name| name == case)
+    }
+
+    /// Returns Baton, and the programs to compare it with.
+    fn managers(&self) -> Vec<Manager> {
+        let others =
+            [self.baseline.clone().map(Manager::Baseline), self.orchestrator.clone().map(Manager::Orchestrator)];
+        [Manager::Baton(self.operator.clone())].into_iter().chain(others.into_iter().flatten()).collect()
+    }
+}
+
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    match Command::parse() {
+        Command::Run(settings) => Box::pin(run(&settings)).await,
+        Command::Client(args) => service::client(args).await,
+        Command::StandIn(args) => stand_in::serve(args).await,
+    }
+}
+
+async fn run(settings: &Settings) -> anyhow::Result<()> {
+    let cases: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).chain([monitoring::NAME]).collect();
+    if let Some(unknown) = settings.only.iter().find(|name| !cases.contains(&name.as_str())) {
+        anyhow::bail!("unknown case {unknown}; expected one of {}", cases.join(", "));
+    }
+    let kubernetes = Kubernetes::prepare(Path::new("crds"), NAME).await?;
+    kubernetes.apply_credentials(NAME).await?;
+    let mut table = Table::default();
+    let measured = async {
+        for scenario in SCENARIOS.iter().filter(|scenario| settings.includes(scenario.name)) {
+            failover::measure(settings, &kubernetes, scenario, &mut table).await?;
+        }
+        if settings.includes(monitoring::NAME) {
+            monitoring::measure(settings, &mut table).await?;
+        }
+        Ok(())
+    };
+    let result = Box::pin(measured).await;
+    print!("{table}");
+    result
+}

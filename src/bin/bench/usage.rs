@@ -1,0 +1,33 @@
+//! Reads the CPU time and the memory of a process.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+/// Clock ticks per second in `/proc`. The value is part of Linux's ABI.
+const TICKS: f64 = 100.0;
+
+/// What a process used during a measurement.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usage {
+    /// Percentage of one core.
+    pub(crate) cpu: f64,
+    /// Resident memory at the end, in KiB.
+    pub(crate) memory_kib: f64,
+}
+
+pub(crate) async fn measure(pid: u32, duration: Duration) -> anyhow::Result<Usage> {
+    let (started, before) = (Instant::now(), cpu_seconds(pid)?);
+    tokio::time::sleep(duration).await;
+    let cpu = (cpu_seconds(pid)? - before) / started.elapsed().as_secs_f64() * 100.0;
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let memory = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
+    Ok(Usage { cpu, memory_kib: memory.context("the process has exited")?.parse()? })
+}
+
+/// Returns the user and system time, which are fields 14 and 15 in proc(5).
+fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).context("the process has exited")?;
+    let (_, fields) = stat.rsplit_once(") ").context("stat has no command")?;
+    Ok(fields.split(' ').skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()? / TICKS)
+}
