@@ -12,19 +12,26 @@ mod replay;
 mod repository;
 mod traces;
 
-use std::{io::Write, net::SocketAddr, path::PathBuf, process::ExitCode};
+use std::{
+    io::Write,
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    process::ExitCode,
+};
 
 use clap::{Parser, Subcommand};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     api::crds,
     controllers::routing::allowed::AllowedRoutes,
+    core::shards::SHARDS_MAX,
     core::{election::Timing, report::printable},
     http::{backend::reload::Files, openapi},
     import::orchestrator::reload,
-    operator::{self, AppError, Settings},
+    operator::{self, AppError, Settings, Sharding},
     telemetry::{
         logging::{self, Format, Level},
         monitoring,
@@ -148,6 +155,13 @@ struct Operator {
     /// 15s.
     #[arg(long, env = "BATON_LEASE_TIER", default_value = "Fast", ignore_case = true)]
     lease_tier: LeaseTier,
+    /// Number of shards into which the clusters are divided, from 1 to 256. The operator replicas then share the shards.
+    /// Default: one replica leads all clusters.
+    #[arg(long, env = "BATON_SHARDS", requires = "pod_ip", value_parser = clap::value_parser!(u16).range(1..=i64::from(SHARDS_MAX)))]
+    shards: Option<u16>,
+    /// IP address at which the other operator replicas reach this one. Required with --shards.
+    #[arg(long, env = "POD_IP")]
+    pod_ip: Option<IpAddr>,
     /// Listen address for the health endpoints (/healthz, /readyz), and for queries from kubectl baton and load
     /// balancers.
     #[arg(long, env = "BATON_HEALTH_ADDRESS", default_value = "[::]:8080")]
@@ -235,6 +249,8 @@ fn run(operator: Operator) -> ExitCode {
         lease_name: operator.lease_name,
         lease_namespace: operator.lease_namespace,
         timing: operator.lease_tier.timing(),
+        sharding: (operator.shards.zip(operator.pod_ip))
+            .map(|(shards, ip)| Sharding { shards, address: (ip, operator.health_address.port()).into() }),
         listen: [operator.health_address, operator.metrics_address].into(),
         metrics: Some(operator.metrics_address),
         allowed_routes: operator.allowed_routes.unwrap_or_default(),
@@ -249,6 +265,7 @@ fn run(operator: Operator) -> ExitCode {
         traces: operator.traces.settings(),
         files: operator.orchestrator_settings.map(|folder| Files { folder, reader: reload::read }),
     };
+    raise_open_files_limit();
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.to_string(), 1),
@@ -270,6 +287,14 @@ fn run(operator: Operator) -> ExitCode {
         Ok(Some(Err(error))) => fail(&error.to_string(), 1),
         Ok(None) => ExitCode::from(143),
         Err(error) => fail(&format!("failed to install the signal handlers: {error}"), 1),
+    }
+}
+
+/// Raises the soft limit of open files to the hard limit. The usual soft limit of 1,024 is enough for only 250 servers.
+fn raise_open_files_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+        tracing::warn!(%error, limit = limit.current, "failed to raise the limit of open files");
     }
 }
 

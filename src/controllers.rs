@@ -10,6 +10,7 @@ pub mod instances;
 mod optional_kinds;
 pub mod quarantine;
 pub mod routing;
+pub(crate) mod shards;
 pub(crate) mod shared;
 pub(crate) mod tasks;
 pub(crate) mod users;

@@ -17,6 +17,7 @@ pub(crate) mod names;
 pub(crate) mod priority;
 pub mod recovery_switch;
 pub mod registrations;
+pub(crate) mod replicas;
 pub mod requests;
 pub mod reviews;
 pub mod secrets;

@@ -1,7 +1,9 @@
 //! Wiring of the operator process: starts leader election, the controllers and the HTTP endpoints, and stops them in
 //! order.
 
+mod controllers;
 mod endpoints;
+mod sharding;
 
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -14,10 +16,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::{controllers::Controllers, sharding::Coordinator};
 pub use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
 use crate::{
     controllers::{
-        backups,
         cluster::{
             leadership,
             mysql_cluster::{Controller, Scope},
@@ -27,11 +29,10 @@ use crate::{
             supervisors::supervise,
         },
         failover::traces::Traces,
-        fleet, instances,
         routing::{RouteAccess, allowed::AllowedRoutes},
+        shards::Shards,
         shared::Shared,
         tasks::{Task, spawn},
-        users,
     },
     core::election::{Lost, Outcome, Timing},
     engine::{clock::SystemClock, recovery_limiter::RecoveryLimiter},
@@ -78,6 +79,8 @@ pub struct Settings {
     pub lease_namespace: String,
     /// Lease duration, renewal deadline and retry period.
     pub timing: Timing,
+    /// Divides the clusters among the replicas. With `None`, one replica leads all clusters.
+    pub sharding: Option<Sharding>,
     /// Listen addresses for health checks and metrics.
     pub listen: BTreeSet<SocketAddr>,
     /// The only address of `listen` that serves `/metrics`. `None`: all of them do.
@@ -105,6 +108,15 @@ pub struct Settings {
     /// Directory of orchestrator configuration files that the `reload-configuration` API may apply to clusters. `None`
     /// disables that feature.
     pub files: Option<crate::http::backend::reload::Files>,
+}
+
+/// Configuration of the shards.
+#[derive(Debug, Clone, Copy)]
+pub struct Sharding {
+    /// Number of shards. It must be the same on all replicas.
+    pub shards: u16,
+    /// Address at which the other replicas reach this one's health port.
+    pub address: SocketAddr,
 }
 
 /// Fatal error that stops the operator.
@@ -149,7 +161,8 @@ fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
     lease::Settings {
         namespace: settings.lease_namespace.clone(),
         name: settings.lease_name.clone(),
-        identity: identity.to_owned(),
+        // Replicas with the same number of shards hold the Lease together.
+        identity: settings.sharding.map_or_else(|| identity.to_owned(), |it| format!("{}-shards", it.shards)),
         timing: settings.timing,
     }
 }
@@ -171,23 +184,28 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
     let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
-    let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
+    let (elector, leader) =
+        Elector::new(lease_client.clone(), lease_settings(&settings, &identity), Arc::new(clock.clone()));
     let changes = leadership::report_changes(leader.clone(), identity.clone(), lease_name(&settings), metrics.clone());
-    let leadership_log = spawn(changes);
+    let shards = settings.sharding.map(|sharding| Shards::new(sharding.shards));
+    let leadership_log = shards.is_none().then(|| spawn(changes));
     let (ready, is_ready) = watch::channel(false);
     let (registry, level) = (ClusterRegistry::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
     let (switch_sender, recoveries) = watch::channel(None);
     let _switch = spawn(switch.clone().follow(switch_sender));
     let (sender, changes) = mpsc::channel(CHANGE_QUEUE);
-    let controller =
-        Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(recoveries.clone());
+    let controller = Controller::new(&client, scope(&settings), sender)
+        .with_nodes(settings.nodes)
+        .with_switch(recoveries.clone())
+        .with_shards(shards.clone());
     let backend = ApiBackend {
         known: controller.known(),
         synced: controller.synced(),
         registry: registry.clone(),
         client: client.clone(),
         leader: leader.clone(),
+        shards: shards.clone(),
         clock: clock.clone(),
         pod_name: settings.pod_name.clone(),
         switch,
@@ -218,20 +236,23 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         owners: controller.owners(),
         routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
         ownership: None,
+        shards,
+        shard: None,
     };
-    let controllers = start_controllers(&shared, &settings, &controller);
     let release = CancellationToken::new();
-    let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
+    let (mut election, controllers) =
+        start_election(&shared, &settings, &controller, (elector, lease_client), &release);
     let ended = tokio::select! {
         () = supervise(&shared, controller, changes, &ready, &stop) => None,
-        () = leadership::step_down_requested(&shared) => None,
+        () = leadership::step_down_requested(&shared), if shared.shards.is_none() => None,
         lost = &mut election => Some(lost),
     };
+    drop(controllers);
     let result = release_lease(ended, election, &release, &shared, settings.timing).await;
     stop.cancel();
     if result.is_ok() {
         // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
-        drop((shared, controllers));
+        drop(shared);
         let _flushed = timeout(SHUTDOWN_STEP_TIMEOUT, &mut publishing).await;
     }
     let _closed = timeout(SHUTDOWN_STEP_TIMEOUT, http.join_all()).await;
@@ -239,16 +260,22 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     result
 }
 
-/// Starts the controllers that are outside the failover path.
-fn start_controllers(shared: &Shared, settings: &Settings, clusters: &Controller) -> Vec<Task> {
-    let namespaces = || settings.namespaces.clone();
-    let mut tasks = vec![
-        spawn(fleet::run(shared.clone(), namespaces())),
-        spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), clusters.known())),
-        spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), clusters.known())),
-    ];
-    tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), clusters.known()))));
-    tasks
+/// Starts the election, and the controllers that run beside it. With shards, the coordinator starts both for each shard.
+fn start_election(
+    shared: &Shared,
+    settings: &Settings,
+    clusters: &Controller,
+    (elector, lease_client): (Elector<SystemClock>, Client),
+    release: &CancellationToken,
+) -> (JoinHandle<Result<Outcome, Lost>>, Vec<Task>) {
+    let (controllers, synced, release) = (Controllers::new(settings, clusters), clusters.synced(), release.clone());
+    let Some((shards, sharding)) = shared.shards.clone().zip(settings.sharding) else {
+        return (tokio::spawn(elect(elector.run(release.clone()), synced, release)), controllers.start(shared));
+    };
+    let (shared, settings) = (shared.clone(), settings.clone());
+    let coordinator =
+        Coordinator { shared, shards, sharding, settings, lease_client, controllers, release: release.clone() };
+    (tokio::spawn(elect(Box::pin(coordinator.run(elector)), synced, release)), Vec::new())
 }
 
 fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {
@@ -259,7 +286,7 @@ fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {
 /// Joins the leader election once the initial list of resources has been read. A replica that cannot read the resources
 /// must not hold the Lease, because it would block a replica that can.
 async fn elect(
-    elector: Elector<SystemClock>,
+    election: impl Future<Output = Result<Outcome, Lost>>,
     mut synced: watch::Receiver<bool>,
     release: CancellationToken,
 ) -> Result<Outcome, Lost> {
@@ -267,7 +294,7 @@ async fn elect(
         _synced = synced.wait_for(|synced| *synced) => {}
         () = release.cancelled() => {}
     }
-    elector.run(release).await
+    election.await
 }
 
 /// Releases the Lease after a graceful stop, or returns the error with which the Lease was lost.

@@ -37,6 +37,10 @@ lease:
   # A longer Lease tolerates a slower API server, but a failed leader is replaced later.
   tier: Fast
 
+# Number of shards into which the clusters are divided, so that more replicas can monitor more servers. Use about four per
+# replica. With 0, one replica leads all clusters.
+shards: 0
+
 log:
   # error, warn, info, debug, trace, or directives such as info,baton::mysql=debug.
   level: info

@@ -114,7 +114,8 @@ async fn supervise(
     let mut tasks: BTreeMap<ClusterKey, (watch::Sender<Objects>, Task)> = BTreeMap::new();
     while known.has_changed().is_ok() {
         let listed = caches.as_ref().and_then(|(backups, schedules)| backups.objects().zip(schedules.objects()));
-        let all = group(&known.borrow(), listed);
+        let mut all = group(&known.borrow(), listed);
+        all.retain(|key, _| shared.serves(key));
         // A task ends only by a panic, and is then started again.
         tasks.retain(|key, (_, task)| all.contains_key(key) && !task.is_finished());
         for (key, objects) in all {

@@ -16,6 +16,8 @@ mod previous_account;
 pub mod reconcile;
 pub mod registration;
 pub(crate) mod registry;
+pub(crate) mod remote;
+mod secret_cache;
 pub mod status;
 pub mod status_writer;
 pub(crate) mod supervisor;

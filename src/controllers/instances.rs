@@ -158,7 +158,7 @@ impl Tracker {
         let concerned = |cluster: &MysqlCluster| {
             cluster.spec.instances.is_some() || cluster.status.as_ref().is_some_and(|status| status.rollout.is_some())
         };
-        let now = known.iter().filter(|(_, cluster)| concerned(cluster));
+        let now = known.iter().filter(|(key, cluster)| concerned(cluster) && self.shared.serves(key));
         let before = std::mem::replace(&mut self.seen, now.map(|(key, it)| (key.clone(), Arc::clone(it))).collect());
         let mut controllers = self.controllers.lock().unwrap_or_else(PoisonError::into_inner);
         for (key, old) in &before {

@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 use kube::Client;
 use tokio::{sync::watch, time::sleep};
 
-use super::{cluster::ports::Shutdown, failover::traces::Traces, routing::RouteAccess};
+use super::{cluster::ports::Shutdown, failover::traces::Traces, routing::RouteAccess, shards::Shards};
 use crate::{
     controllers::cluster::{
         ownership::{Owners, Ownership},
         registry::ClusterRegistry,
         status_writer::WritePermits,
     },
-    core::model::time::Mono,
+    core::model::{id::ClusterKey, time::Mono},
     engine::{
         clock::SystemClock,
         ports::{Clock, Leadership},
@@ -56,16 +56,36 @@ pub(crate) struct Shared {
     /// Topology ownership of one cluster. Set for the tasks that act on its servers, which count as the leader only
     /// while that cluster owns its topology.
     pub(crate) ownership: Option<watch::Receiver<Ownership>>,
+    /// `None` with a single leader.
+    pub(crate) shards: Option<Shards>,
+    /// The shard that `leader` belongs to. With shards, a task without one never counts as the leader.
+    pub(crate) shard: Option<u16>,
 }
 
 impl Leadership for Shared {
     fn leader_until(&self) -> Option<Mono> {
         let owns = self.ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner);
-        self.leader.leader_until().filter(|_| owns)
+        self.leader.leader_until().filter(|_| owns && self.shards.is_some() == self.shard.is_some())
     }
 }
 
 impl Shared {
+    /// Returns the state for the tasks of one shard.
+    pub(crate) fn in_shard(&self, shard: u16, leader: Leader) -> Self {
+        Self { shard: Some(shard), leader, ..self.clone() }
+    }
+
+    /// Checks whether a cluster belongs to this task's shard. Always true with a single leader.
+    pub(crate) fn serves(&self, cluster: &ClusterKey) -> bool {
+        self.shards.as_ref().map(|shards| shards.of(cluster)) == self.shard
+    }
+
+    /// Checks whether this process is the leader of a cluster now.
+    pub(crate) fn leads_cluster(&self, cluster: &ClusterKey) -> bool {
+        let until = self.shards.as_ref().map_or_else(|| self.leader_until(), |shards| shards.leader_until(cluster));
+        until.is_some_and(|until| until > self.clock.now())
+    }
+
     /// Checks whether this process is the leader now.
     pub(crate) fn leads(&self) -> bool {
         !self.leadership_left().is_zero()
@@ -112,6 +132,8 @@ impl Shared {
             owners: Owners::default(),
             routes: RouteAccess::default(),
             ownership: None,
+            shards: None,
+            shard: None,
         };
         (shared, elector)
     }

@@ -2,7 +2,7 @@
 //! this process is the leader. All decisions are made by the election state machine.
 //!
 //! One task does this. Every request completes or times out within one retry period. The task ends when leadership is
-//! lost, and the process is then expected to exit.
+//! lost, and everything that acted under it must then stop.
 
 mod handover;
 mod released;
@@ -22,6 +22,7 @@ use crate::{
     core::{
         election::{Effect, Election, Input, Lost, Outcome, Timing},
         model::time::Mono,
+        rules::{Rule, holds},
     },
     engine::ports::{Clock, Leadership},
 };
@@ -73,9 +74,17 @@ pub struct Leader {
     standing: watch::Receiver<ElectionState>,
     api: Api<Lease>,
     name: String,
+    /// State of another Lease that this process must hold as well.
+    outer: Option<watch::Receiver<ElectionState>>,
 }
 
 impl Leader {
+    /// Returns a handle that counts as the leader only while `outer` does too.
+    #[must_use]
+    pub fn within(self, outer: &Self) -> Self {
+        Self { outer: Some(outer.standing.clone()), ..self }
+    }
+
     /// Returns the current state of the election.
     #[must_use]
     pub fn standing(&self) -> ElectionState {
@@ -90,7 +99,11 @@ impl Leader {
 
 impl Leadership for Leader {
     fn leader_until(&self) -> Option<Mono> {
-        self.standing.borrow().leader_until
+        let own = self.standing.borrow().leader_until;
+        match self.outer.as_ref().filter(|_| holds(Rule::JointLease)) {
+            Some(outer) => own.min(outer.borrow().leader_until),
+            None => own,
+        }
     }
 }
 
@@ -120,6 +133,8 @@ pub struct Elector<C> {
     /// Watch for a release of the Lease. Set only while this process is a standby.
     releases: Option<Releases>,
     failing: bool,
+    /// Whether several processes hold the Lease under one identity.
+    joint: bool,
 }
 
 impl<C: Clock> Elector<C> {
@@ -132,9 +147,19 @@ impl<C: Clock> Elector<C> {
         let (standing, receiver) = watch::channel(ElectionState::default());
         let pause = Duration::from_millis(settings.timing.retry_ms());
         let releases = Some(Releases::of(api.clone(), &settings, pause));
-        let leader = Leader { standing: receiver, api: api.clone(), name: settings.name.clone() };
-        let elector = Self { api, settings, clock, machine, last: None, standing, releases, failing: false };
+        let leader = Leader { standing: receiver, api: api.clone(), name: settings.name.clone(), outer: None };
+        let elector =
+            Self { api, settings, clock, machine, last: None, standing, releases, failing: false, joint: false };
         (elector, leader)
+    }
+
+    /// Lets this process hold the Lease together with all others that have the same identity. Each renews it, and counts
+    /// its validity from its own renewals, so together they exclude every other identity.
+    ///
+    /// A joint Lease must expire. Never cancel the token of [`Self::run`], because the others may still be acting.
+    #[must_use]
+    pub fn joint(self) -> Self {
+        Self { joint: true, ..self }
     }
 
     /// Acquires and renews the Lease until leadership is lost or `end` is cancelled.
@@ -148,7 +173,7 @@ impl<C: Clock> Elector<C> {
         let mut ending = false;
         let mut input = Input::Tick;
         loop {
-            let mut effect = self.step(input);
+            let mut effect = if self.joint { self.step_jointly(input) } else { self.step(input) };
             if !ending && end.is_cancelled() && !matches!(effect, Effect::Stop(_)) {
                 ending = true;
                 // The pending Lease request is discarded. The state machine treats it as sent and unanswered, which is
@@ -194,6 +219,16 @@ impl<C: Clock> Elector<C> {
             self.releases = None;
         }
         effect
+    }
+
+    /// Like [`Self::step`], for a Lease that others write too. Each attempt reads the Lease first. After a conflict, the
+    /// next attempt starts at a random time, so that two processes do not keep colliding.
+    fn step_jointly(&mut self, input: Input) -> Effect {
+        self.machine.unsure |= input == Input::Tick;
+        match (input == Input::Conflict, self.step(input)) {
+            (true, Effect::Sleep { ms }) => Effect::Sleep { ms: RandomState::new().hash_one(ms) % (ms / 4 + 1) },
+            (_, effect) => effect,
+        }
     }
 
     async fn perform(&mut self, effect: Effect) -> Input {

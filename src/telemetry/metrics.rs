@@ -6,11 +6,12 @@
 
 mod backups;
 mod instances;
+mod leadership;
 mod per_cluster;
 
 use prometheus::{
-    Gauge, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder,
-    core::Collector, process_collector::ProcessCollector,
+    HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder, core::Collector,
+    process_collector::ProcessCollector,
 };
 
 use crate::core::{
@@ -22,6 +23,7 @@ use crate::core::{
 };
 use backups::BackupMetrics;
 use instances::InstanceMetrics;
+use leadership::LeadershipMetrics;
 use per_cluster::PerCluster;
 
 /// Error from registering or encoding metrics.
@@ -119,10 +121,7 @@ pub struct Metrics {
     routes: PerCluster<IntCounterVec>,
     recovery_phase: HistogramVec,
     recovery_step: HistogramVec,
-    leader: IntGauge,
-    leader_transitions: IntCounterVec,
-    lease_renewal: HistogramVec,
-    lease_renewed: Gauge,
+    leadership: LeadershipMetrics,
     api_write: HistogramVec,
     traces_lost: IntCounter,
     pub(super) instances: InstanceMetrics,
@@ -191,18 +190,7 @@ impl Metrics {
                 "phase",
             )?,
             recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Duration of a recovery step.", "step")?,
-            leader: registered(add, IntGauge::new("baton_leader", "1 on the leader, otherwise 0.")?)?,
-            leader_transitions: counter(add, "baton_leader_transitions_total", "Leadership gained or lost.", &["to"])?,
-            lease_renewal: request_histogram(
-                add,
-                "baton_lease_renewal_seconds",
-                "Duration of Lease writes.",
-                &["outcome"],
-            )?,
-            lease_renewed: registered(
-                add,
-                Gauge::new("baton_lease_renewed_timestamp_seconds", "When the Lease was last renewed.")?,
-            )?,
+            leadership: LeadershipMetrics::new(add)?,
             api_write: request_histogram(
                 add,
                 "baton_api_write_seconds",
@@ -301,21 +289,6 @@ impl Metrics {
     /// Counts a finished hook run of `cluster`.
     pub fn hook(&self, cluster: &ClusterKey, succeeded: bool) {
         self.hooks.with(cluster, &[succeeded_label(succeeded)]).inc();
-    }
-
-    /// Records that this process gained or lost leadership.
-    pub fn leading(&self, leading: bool) {
-        self.leader.set(i64::from(leading));
-        self.leader_transitions.with_label_values(&[if leading { "leader" } else { "standby" }]).inc();
-    }
-
-    /// Records the duration of a Lease write. If the write was applied, its start time `at_unix_ms` becomes the time of
-    /// the last renewal.
-    pub fn lease_renewal(&self, outcome: WriteOutcome, took_ms: u64, at_unix_ms: u64) {
-        self.lease_renewal.with_label_values(&[outcome.label()]).observe(seconds(took_ms));
-        if outcome == WriteOutcome::Applied {
-            self.lease_renewed.set(seconds(at_unix_ms));
-        }
     }
 
     /// Records the duration of an API server write for an object of `kind`.

@@ -45,3 +45,4 @@ env: [{ name: RUST_BACKTRACE, value: "1" }]
 instances: {enabled: true}
 backups: {enabled: true}
 users: {enabled: true}
+shards: 8

@@ -27,6 +27,7 @@ mod routing;
 mod server_checks;
 #[path = "../mysql/setup.rs"]
 mod setup;
+mod shards;
 #[path = "../../crates/baton-engine/tests/cluster/task.rs"]
 mod task;
 mod temporary;
@@ -97,6 +98,7 @@ const CASES: &[Case] = &[
         "temporary::syncing_is_deferred_only_where_innodb_suffices",
         temporary::syncing_is_deferred_only_where_innodb_suffices,
     ),
+    (Rule::JointLease, "shards::shard_leader_needs_the_main_lease", shards::shard_leader_needs_the_main_lease),
     (Rule::Incomparable, "cases::diverged_replicas_block_promotion", cases::diverged_replicas_block_promotion),
     (Rule::LooksTwice, "cases::one_failed_probe_causes_no_failover", cases::one_failed_probe_causes_no_failover),
     (Rule::ReceivedCounts, "cases::received_transactions_count", cases::received_transactions_count),

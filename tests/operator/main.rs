@@ -39,5 +39,6 @@ mod replication;
 mod restarted;
 mod routed;
 mod semi_sync;
+mod shards;
 mod tenancy;
 mod users;

@@ -112,6 +112,14 @@ spec:
               value: {{ include "baton.leaseName" . | quote }}
             - name: BATON_LEASE_TIER
               value: {{ .Values.lease.tier | quote }}
+            {{- with .Values.shards }}
+            - name: BATON_SHARDS
+              value: {{ . | quote }}
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            {{- end }}
             - name: BATON_LOG_LEVEL
               value: {{ .Values.log.level | quote }}
             - name: BATON_LOG_FORMAT

@@ -34,6 +34,15 @@ spec:
   {{- with .egress }}
   egress:
     {{- toYaml . | nindent 4 }}
+    {{- if $.Values.shards }}
+    # The other replicas of the operator.
+    - ports:
+        - port: health
+      to:
+        - podSelector:
+            matchLabels:
+              {{- include "baton.selectorLabels" $ | nindent 14 }}
+    {{- end }}
     {{- if include "baton.instancesEnabled" $ }}
     # The instance managers.
     - ports:

@@ -108,6 +108,12 @@ rules:
     resources: [leases]
     resourceNames: [{{ include "baton.leaseName" . | quote }}]
     verbs: [get, list, watch, update]
+  {{- if .Values.shards }}
+  # The Leases of the shards and of the replicas. The names of the latter contain those of the pods.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, update, patch, delete]
+  {{- end }}
   # The ConfigMap that pauses all clusters. RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [configmaps]

@@ -21,6 +21,7 @@ pub mod maintain;
 pub mod model;
 pub mod report;
 pub mod rules;
+pub mod shards;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod wording;

@@ -99,6 +99,7 @@ rules! {
     Validity, "Leadership", "core::election", "Leadership is timed from before the request that acquired or renewed the Lease, and ends before the Lease expires.";
     ClaimValidity, "Leadership", "core::failover::executor_lease", "A Job's executor lease is timed from before the request that acquired or renewed it, and ends before another process may take over.";
     ClaimExpires, "Leadership", "core::failover::executor_lease", "A record that a Job holds is taken over only after it has been unchanged for the duration of the executor lease.";
+    JointLease, "Leadership", "k8s::lease", "The leader of a shard acts only while it also holds the main Lease, which excludes a single leader and replicas with another number of shards.";
     LeaseExpires, "Leadership", "core::election", "An operator replica acquires a Lease that another replica holds only after that Lease has expired.";
 }
 

@@ -90,6 +90,14 @@ impl Recording {
         render(&decide_without_requests(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
 
+    /// Returns the recorded cluster state, with the view that this version of Baton derives from it.
+    #[must_use]
+    pub fn into_state(self) -> ClusterState {
+        let known = (self.epoch, self.readers.as_ref());
+        let (snapshot, decision) = decide_without_requests(&self.policy, &self.history, known, self.snapshot);
+        ClusterState::new(snapshot, self.policy, self.history, Some(decision.view))
+    }
+
     /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
     /// analyses, reasons, verdicts and actions are compared. Explanations are not, because versions word them
     /// differently.

@@ -9,6 +9,7 @@ mod manager;
 mod monitoring;
 mod scenario;
 mod service;
+mod sharding;
 mod stand_in;
 mod table;
 mod usage;
@@ -43,6 +44,9 @@ struct Settings {
     /// Number of failovers per case. The table shows their median.
     #[arg(long, default_value_t = 3)]
     runs: u32,
+    /// Number of stand-in servers in the case `shards`.
+    #[arg(long, default_value_t = 10_000)]
+    servers: u16,
     /// The operator.
     #[arg(long, default_value = "target/release/baton")]
     operator: PathBuf,
@@ -80,7 +84,8 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn run(settings: &Settings) -> anyhow::Result<()> {
-    let cases: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).chain([monitoring::NAME]).collect();
+    let cases: Vec<_> =
+        SCENARIOS.iter().map(|scenario| scenario.name).chain([monitoring::NAME, sharding::NAME]).collect();
     if let Some(unknown) = settings.only.iter().find(|name| !cases.contains(&name.as_str())) {
         anyhow::bail!("unknown case {unknown}; expected one of {}", cases.join(", "));
     }
@@ -93,6 +98,9 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
         }
         if settings.includes(monitoring::NAME) {
             monitoring::measure(settings, &mut table).await?;
+        }
+        if settings.includes(sharding::NAME) {
+            sharding::measure(settings, &mut table).await?;
         }
         Ok(())
     };

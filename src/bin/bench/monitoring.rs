@@ -8,6 +8,7 @@ use super::{
     Settings,
     fleet::Fleet,
     manager::{self, Manager},
+    sharding,
     table::{Table, Values},
     usage,
 };
@@ -15,8 +16,8 @@ use super::{
 /// Name of the case and of its namespace.
 pub(crate) const NAME: &str = "monitoring";
 const CLUSTERS: u16 = 250;
-const SETTLE: Duration = Duration::from_secs(20);
-const MEASURED: Duration = Duration::from_secs(30);
+pub(crate) const SETTLE: Duration = Duration::from_secs(20);
+pub(crate) const MEASURED: Duration = Duration::from_secs(30);
 
 pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::Result<()> {
     let (fleet, folder) = (Fleet::start(CLUSTERS).await?, Folder::new()?);
@@ -39,5 +40,8 @@ pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::R
     table.add("1,000 servers, share of a core".to_owned(), "%", cpu);
     table.add("1,000 servers, resident memory".to_owned(), "MiB", memory);
     table.add("1,000 servers, status queries achieved".to_owned(), "per s", polls);
+    let used = sharding::busiest(&sharding::start(&settings.operator, NAME, 4)?).await?;
+    let label = "1,000 servers on 4 replicas, share of a core of the busiest".to_owned();
+    table.add(label, "%", Values::from([("Baton", used.cpu)]));
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(crate) struct Scenario {
     pub(crate) baseline: bool,
 }
 
-const KILL: Scenario = Scenario {
+pub(crate) const KILL: Scenario = Scenario {
     name: "kill",
     label: "Primary killed",
     fault: Fault::Kill,

@@ -57,8 +57,7 @@ pub(crate) async fn step_down_requested(shared: &Shared) {
 pub(crate) async fn drain_recoveries(shared: &Shared) {
     shared.shutdown.begin();
     let drained = async {
-        while shared.leader.leader_until().is_some()
-            && shared.registry.any_recovering()
+        while shared.registry.recovering().iter().any(|cluster| shared.leads_cluster(cluster))
             && !shared.shutdown.has_blocked_failover()
         {
             sleep(DRAIN_POLL).await;

@@ -24,12 +24,13 @@ use super::{
     grouped::Grouped,
     ownership::Owners,
     reconcile::{Inputs, Reconciler},
+    secret_cache::SecretCache,
     status::Problem,
     watches::Watches,
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover},
-    controllers::{failover::finalizers::Finalizers, routing::ownership::RouteClaims},
+    controllers::{failover::finalizers::Finalizers, routing::ownership::RouteClaims, shards::Shards},
     core::model::id::ClusterKey,
     k8s::{
         audit::log_change,
@@ -64,6 +65,8 @@ pub struct Controller {
     reread: broadcast::Sender<ClusterKey>,
     synced: watch::Sender<bool>,
     known: watch::Sender<Known>,
+    secret_cache: SecretCache,
+    shards: Option<Shards>,
 }
 
 /// The latest watched version of every `MysqlCluster`.
@@ -107,14 +110,34 @@ impl Controller {
         let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
         let (client, switch) = (DebugClient(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
-        let (claims, owners, routes, finalizers) = Default::default();
-        Self { client, scope, nodes: true, switch, changes, claims, owners, routes, finalizers, reread, synced, known }
+        let (claims, owners, routes, finalizers, secret_cache) = Default::default();
+        Self {
+            client,
+            scope,
+            nodes: true,
+            switch,
+            changes,
+            claims,
+            owners,
+            routes,
+            finalizers,
+            reread,
+            synced,
+            known,
+            secret_cache,
+            shards: None,
+        }
     }
 
     /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
     #[must_use]
     pub fn with_nodes(self, nodes: bool) -> Self {
         Self { nodes, ..self }
+    }
+
+    /// Sets the shards, so that the controller does less for the clusters of other replicas.
+    pub(crate) fn with_shards(self, shards: Option<Shards>) -> Self {
+        Self { shards, ..self }
     }
 
     /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
@@ -307,7 +330,8 @@ impl LoopState {
             claims: self.controller.claims.clone(),
             changes: self.controller.changes.clone(),
         };
-        let reconciler = Reconciler::new(&self.controller.client.0, key.clone(), inputs);
+        let reconciler = Reconciler::new(&self.controller.client.0, key.clone(), inputs)
+            .sharing(self.controller.secret_cache.clone(), self.controller.shards.as_ref());
         let before = self.ending.remove(key);
         let handle = tokio::spawn(async move {
             // If an earlier object had the same name, its reconciler must report the deletion first.

@@ -35,6 +35,7 @@ use super::{
     dereference::{Places, PodServer, Secrets, servers_of},
     previous_account::PreviousAccount,
     registration::merge_registration,
+    secret_cache::SecretCache,
     status::{Problem, is_managed},
     validate::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
 };
@@ -44,6 +45,7 @@ use crate::{
         failover::records::{membership::membership, rebuild::rebuilds},
         instances::members,
         quarantine::export_job::exported_servers,
+        shards::{Shards, Term},
     },
     core::{
         diagnose::discovery::SERVERS_MAX,
@@ -65,6 +67,8 @@ use crate::{
 
 /// Time between two reads of the Secrets.
 const SECRETS_EVERY: Duration = Duration::from_secs(10);
+/// Time between two reads of the Secrets of a cluster that other operator replicas monitor.
+const SECRETS_UNMONITORED: Duration = Duration::from_secs(120);
 /// Time between two reads while a Secret is unusable. It is short, so that a fix takes effect quickly.
 const SECRETS_RETRY: Duration = Duration::from_secs(2);
 
@@ -126,6 +130,11 @@ pub struct Reconciler {
     inputs: Inputs,
     secrets: Option<Result<Secrets, SecretError>>,
     secrets_due: Instant,
+    /// The next read may be shared with another cluster that started it after this time.
+    secrets_after: Option<Instant>,
+    secret_cache: SecretCache,
+    /// The term of the cluster's shard. `None` with a single leader.
+    term: Option<watch::Receiver<Term>>,
     previous_account: PreviousAccount,
     pods: Option<Result<Pods, String>>,
     instance_pods: Option<Result<Pods, String>>,
@@ -155,6 +164,9 @@ impl Reconciler {
             inputs,
             secrets: None,
             secrets_due: Instant::now(),
+            secrets_after: None,
+            secret_cache: SecretCache::default(),
+            term: None,
             previous_account: PreviousAccount::default(),
             pods: None,
             instance_pods: None,
@@ -163,6 +175,11 @@ impl Reconciler {
             in_force: false,
             duplicate: None,
         }
+    }
+
+    /// Shares reads of Secrets with other clusters, and reads them rarely while other replicas monitor this one.
+    pub(super) fn sharing(self, secret_cache: SecretCache, shards: Option<&Shards>) -> Self {
+        Self { secret_cache, term: shards.map(|shards| shards.term(&self.key)), ..self }
     }
 
     /// Runs until the `MysqlCluster` is deleted or the channel to the engine is closed.
@@ -189,7 +206,8 @@ impl Reconciler {
                 Ok(()) = self.inputs.registered.changed() => {}
                 Ok(()) = self.inputs.acts.changed() => {}
                 Ok(()) = claims.changed() => {}
-                Ok(wanted) = self.inputs.reread.recv() => if wanted == key { self.secrets_due = Instant::now() },
+                Ok(wanted) = self.inputs.reread.recv() => if wanted == key { self.reread_secrets() },
+                () = next_term(&mut self.term) => self.reread_secrets(),
                 () = sleep_until(due) => {}
             }
         }
@@ -198,11 +216,21 @@ impl Reconciler {
         drop(self.inputs.changes.send(ClusterChange { key: self.key, what: Change::Gone }).await);
     }
 
+    fn reread_secrets(&mut self) {
+        (self.secrets_due, self.secrets_after) = (Instant::now(), None);
+    }
+
     /// Reads the Secrets. The previous values stay in use while the API server is unavailable.
     async fn read_secrets(&mut self, spec: &MysqlClusterSpec) {
-        let read = Secrets::read(&self.secrets_api, spec).await;
-        let wait = if read.is_ok() { SECRETS_EVERY } else { SECRETS_RETRY };
-        self.secrets_due = Instant::now() + wait;
+        let periodic = self.secrets_after.filter(|_| Instant::now() >= self.secrets_due);
+        let source = (&self.secrets_api, self.key.namespace.as_str());
+        let (at, read) = self.secret_cache.read(source, spec, periodic.unwrap_or_else(Instant::now)).await;
+        let monitored = self.term.as_ref().is_none_or(|term| term.borrow().is_some());
+        let wait = if monitored { SECRETS_EVERY } else { SECRETS_UNMONITORED };
+        (self.secrets_due, self.secrets_after) = match &read {
+            Ok(_) => (at + wait, Some(at + wait - SECRETS_EVERY / 2)),
+            Err(_) => (Instant::now() + SECRETS_RETRY, None),
+        };
         let known = match self.secrets.take() {
             Some(Ok(known)) => Some(known),
             _ => None,
@@ -367,6 +395,16 @@ fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
     let address = server.to_string();
     status.primary.as_ref().is_some_and(|primary| *primary != address)
         && status.servers.iter().any(|known| known.address == address)
+}
+
+/// Waits until this replica starts or stops monitoring the cluster's shard. Never returns with a single leader.
+async fn next_term(term: &mut Option<watch::Receiver<Term>>) {
+    if let Some(term) = term
+        && term.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
 }
 
 /// Starts, replaces or stops a pod watch when its selector changes.

@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::inputs::ClusterResources;
+use super::{inputs::ClusterResources, remote::Remote};
 use crate::{
     core::{
         model::{gtid::GtidSet, id::ClusterKey, time::Mono},
@@ -34,6 +34,8 @@ pub(crate) struct ClusterHandle {
     pub(crate) resources: watch::Receiver<ClusterResources>,
     /// Cluster state that the cluster's task published after its latest reconcile pass.
     pub(crate) published: watch::Receiver<Option<Arc<ClusterState>>>,
+    /// Set if other operator replicas monitor the cluster. `view` and `published` then stay empty.
+    remote: Option<Arc<Remote>>,
 }
 
 /// Registry of the handles of all clusters.
@@ -101,10 +103,11 @@ impl ClusterRegistry {
         all.extend(archived.map(|gtids| (key.clone(), gtids)));
     }
 
-    /// Checks whether a failover or switchover is running in any cluster.
-    pub(crate) fn any_recovering(&self) -> bool {
+    /// Returns the clusters in which a failover or switchover is running.
+    pub(crate) fn recovering(&self) -> Vec<ClusterKey> {
         let handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
-        handles.values().any(|handle| handle.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some()))
+        let runs = |handle: &ClusterHandle| handle.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some());
+        handles.iter().filter(|(_, handle)| runs(handle)).map(|(key, _)| key.clone()).collect()
     }
 
     /// Returns the current view of a cluster, or `None` if the cluster is not managed or has no view yet.
@@ -120,7 +123,7 @@ impl ClusterHandle {
         queries: mpsc::Sender<StateRequest>,
         resources: watch::Receiver<ClusterResources>,
     ) -> Self {
-        Self { view, queries, resources, published: watch::channel(None).1 }
+        Self { view, queries, resources, published: watch::channel(None).1, remote: None }
     }
 
     /// Adds the channel on which the cluster's task publishes the cluster state.
@@ -128,8 +131,21 @@ impl ClusterHandle {
         Self { published, ..self }
     }
 
+    /// Makes the handle fetch the cluster state from other operator replicas.
+    pub(super) fn with_remote(self, remote: Remote) -> Self {
+        Self { remote: Some(Arc::new(remote)), ..self }
+    }
+
+    /// Checks whether the cluster state comes from another process. Its times are then on that process's clock.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.remote.is_some()
+    }
+
     /// Requests the current cluster state from the task. Returns `None` if the task does not respond in time.
     pub(crate) async fn query(&self) -> Option<Arc<ClusterState>> {
+        if let Some(remote) = &self.remote {
+            return Box::pin(remote.query()).await;
+        }
         let (sender, response) = oneshot::channel();
         let exchange = async {
             // Wait for channel capacity, so that many concurrent requests are served in turn instead of failing.
@@ -142,6 +158,9 @@ impl ClusterHandle {
     /// Returns the published cluster state if it is recent at `now` and the task is still running. Otherwise queries
     /// the task.
     pub(crate) async fn recent(&self, now: Mono) -> Option<Arc<ClusterState>> {
+        if let Some(remote) = &self.remote {
+            return Box::pin(remote.recent()).await;
+        }
         let last = self.published.borrow().clone();
         match last.filter(|last| now.since_ms(last.snapshot.at) < CACHE_AGE_MAX_MS && self.view.has_changed().is_ok()) {
             Some(last) => Some(last),

@@ -139,7 +139,7 @@ fn is_finished(last: &FailoverSummary) -> bool {
 
 /// Checks whether the status shows that the operator manages the object. Returns `None` if the status describes an
 /// earlier generation.
-pub(super) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
+pub(crate) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
     let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
         return Some(false);
     };

@@ -1,23 +1,25 @@
 //! Runs one supervisor per MysqlCluster, and refuses failover, switchover and operation requests for clusters that do
 //! not exist.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures::future::join;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     inputs::{ClusterResources, Objects},
-    supervisor,
+    remote, supervisor,
 };
 use crate::{
     controllers::{
         cluster::{
-            change::{Change, ClusterChange},
+            change::{Change, ClusterChange, Refusal},
             leadership,
             mysql_cluster::Controller,
         },
         failover::{orphans::Orphans, records::history::ended},
+        shards,
         shared::Shared,
         tasks::{Task, spawn},
     },
@@ -25,11 +27,14 @@ use crate::{
     telemetry::{
         event::{
             Event,
-            cluster::{ClusterRemoved, InvalidCluster},
+            cluster::{ClusterMoved, ClusterRemoved, InvalidCluster},
         },
         metrics::RecoveryOutcome,
     },
 };
+
+/// Time after which the metrics of a cluster that moved to other replicas are removed.
+const METRICS_LINGER: Duration = Duration::from_secs(1);
 
 /// Existing cluster and its supervisor task.
 struct Supervised {
@@ -62,10 +67,6 @@ pub(crate) async fn supervise(
 ) {
     let (synced, stop_controller) = (controller.synced(), CancellationToken::new());
     let _stop_controller = stop_controller.clone().drop_guard();
-    let leading = shared.clone();
-    // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
-    let finalizers = controller.finalizers().run(shared.low_priority_client.clone(), move || leading.leads());
-    let _finalizers = spawn(finalizers);
     tokio::spawn(controller.run(stop_controller));
     dispatch(shared, changes, synced, ready, stop).await;
 }
@@ -129,6 +130,10 @@ impl Supervisor<'_> {
         }
     }
 
+    fn monitors(&self, key: &ClusterKey) -> bool {
+        self.shared.shards.as_ref().is_none_or(|shards| shards.term(key).borrow().is_some())
+    }
+
     fn apply(&mut self, ClusterChange { key, what }: ClusterChange) {
         match what {
             Change::Gone => {
@@ -140,12 +145,12 @@ impl Supervisor<'_> {
                 let before = self.objects.get(&key).map(|objects| Arc::clone(&objects.records)).unwrap_or_default();
                 // Every operator replica counts finished recoveries from the MysqlFailover records, whichever process
                 // executed them, because the metrics of a Job are never scraped.
-                if self.started && self.clusters.contains_key(&key) {
+                if self.started && self.clusters.contains_key(&key) && self.monitors(&key) {
                     for (phase, record) in ended(&before, &records) {
                         let outcome = RecoveryOutcome::of(phase);
                         outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
                         // Only the leader sends the trace, to avoid duplicates.
-                        if self.shared.leads() {
+                        if self.shared.leads_cluster(&key) {
                             self.shared.traces.ended(&key, record, &self.shared.metrics);
                         }
                     }
@@ -155,7 +160,9 @@ impl Supervisor<'_> {
             Change::Switchovers(all) => self.update_objects(&key, |objects| objects.switchovers = Arc::new(all)),
             Change::Operations(all) => self.update_objects(&key, |objects| objects.operations = Arc::new(all)),
             Change::Desired(desired) => {
-                self.shared.metrics.condition(&key, "Stalled", Some(false));
+                if self.monitors(&key) {
+                    report_validity(self.shared, &key, None);
+                }
                 let uid = Some(desired.uid.clone());
                 let desired = Arc::new(*desired);
                 self.entry(&key, uid).resources.send_modify(|resources| {
@@ -164,8 +171,9 @@ impl Supervisor<'_> {
                 });
             }
             Change::Invalid(refusal) => {
-                let (reason, message) = (&*refusal.problem.category, &*refusal.problem.message);
-                InvalidCluster { cluster: &key, reason, message }.emit(&self.shared.metrics);
+                if self.monitors(&key) {
+                    report_validity(self.shared, &key, Some(&refusal));
+                }
                 self.entry(&key, None).resources.send_modify(|resources| {
                     resources.desired = resources.desired.take().filter(|_| !refusal.stop);
                     resources.refusal = Some(refusal);
@@ -213,7 +221,44 @@ impl Supervisor<'_> {
 
 impl Supervised {
     fn start(&mut self, shared: &Shared, key: &ClusterKey) {
-        let task = supervisor::run(shared.clone(), key.clone(), self.resources.subscribe());
-        self.task = Some(spawn(task));
+        let (process, cluster, resources) = (shared.clone(), key.clone(), self.resources.subscribe());
+        let term = move |term| run_term(term, process.clone(), cluster.clone(), resources.clone());
+        self.task = Some(spawn(shards::each_term(shared.clone(), key.clone(), term)));
+    }
+}
+
+/// Reports in the log and the metrics whether a cluster's spec is valid.
+fn report_validity(shared: &Shared, cluster: &ClusterKey, refusal: Option<&Refusal>) {
+    match refusal.map(|refusal| &refusal.problem) {
+        Some(problem) => {
+            InvalidCluster { cluster, reason: &problem.category, message: &problem.message }.emit(&shared.metrics)
+        }
+        None => shared.metrics.condition(cluster, "Stalled", Some(false)),
+    }
+}
+
+/// Supervises a cluster, or only lists it in the HTTP API while it belongs to the shard of other replicas.
+async fn run_term(
+    term: Option<Shared>,
+    process: Shared,
+    key: ClusterKey,
+    resources: watch::Receiver<ClusterResources>,
+) {
+    match (term, &process.shards) {
+        (Some(shared), None) => Box::pin(supervisor::run(shared, key, resources)).await,
+        (Some(shared), Some(_)) => {
+            report_validity(&shared, &key, resources.borrow().refusal.as_ref());
+            Box::pin(supervisor::run(shared, key, resources)).await;
+        }
+        (None, Some(shards)) => {
+            process.owners.withdraw(&key);
+            let forget = async {
+                // The aborted tasks of the last term can still set a metric for a moment.
+                tokio::time::sleep(METRICS_LINGER).await;
+                ClusterMoved { cluster: &key }.emit(&process.metrics);
+            };
+            join(remote::register(&process.registry, shards, &key, resources), forget).await;
+        }
+        (None, None) => {}
     }
 }

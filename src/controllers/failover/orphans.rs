@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
+use futures::{FutureExt, future::OptionFuture};
 use jiff::Timestamp;
 use kube::Api;
 use tokio::{
@@ -21,6 +22,7 @@ use crate::{
     controllers::{
         cluster::inputs::{self, Objects},
         failover::{operations::Operations, records::Records, switchovers::Switchovers},
+        shards,
         shared::Shared,
         tasks::{Task, spawn},
     },
@@ -64,7 +66,12 @@ impl Orphans {
             return;
         }
         let (sender, objects) = watch::channel(objects);
-        let task = spawn(run(shared.clone(), key.clone(), objects, Arc::clone(&namespace.permits)));
+        let (cluster, permits) = (key.clone(), Arc::clone(&namespace.permits));
+        let refuse = move |term: Option<Shared>| {
+            OptionFuture::from(term.map(|shared| run(shared, cluster.clone(), objects.clone(), Arc::clone(&permits))))
+                .map(drop)
+        };
+        let task = spawn(shards::each_term(shared.clone(), key.clone(), refuse));
         namespace.clusters.insert(key.name.clone(), (sender, task));
     }
 

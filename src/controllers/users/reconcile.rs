@@ -125,6 +125,10 @@ impl<K: Managed> Context<K> {
 /// Reconciles one object, and returns when to do so again.
 pub(super) async fn reconcile<K: Managed>(cached: Arc<DeserializeGuard<K>>, context: Arc<Context<K>>) -> Action {
     let (namespace, name) = (cached.namespace().unwrap_or_default(), cached.name_any());
+    let cluster = |object: &K| ClusterKey { namespace: namespace.clone(), name: object.cluster_name().to_owned() };
+    if cached.0.as_ref().is_ok_and(|object| !context.shared.serves(&cluster(object))) {
+        return Action::await_change();
+    }
     match Box::pin(reconcile_stored(&namespace, &name, &context)).await {
         Ok(action) => action,
         Err(error) if error.is_conflict() || error.is_not_found() => Action::requeue(RETRY),

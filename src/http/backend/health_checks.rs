@@ -7,7 +7,7 @@ use axum::{
 };
 
 use crate::{
-    controllers::cluster::registry::ClusterRegistry,
+    controllers::cluster::registry::{ClusterHandle, ClusterRegistry},
     core::{
         model::id::{ClusterKey, ServerAddr},
         report::status::ClusterView,
@@ -20,7 +20,7 @@ pub(crate) async fn primary(
     state: State<ClusterRegistry>,
     path: Path<(String, String, String)>,
 ) -> (StatusCode, &'static str) {
-    respond(&state.0, path.0, |view, server| view.writer.as_ref().is_some_and(|writer| writer.server == *server))
+    respond(&state.0, path.0, |view, server| view.writer.as_ref().is_some_and(|writer| writer.server == *server)).await
 }
 
 /// Handles `/clusters/NAMESPACE/NAME/replica/HOST:PORT`. Returns 200 if reads may be routed to the server, otherwise
@@ -30,9 +30,10 @@ pub(crate) async fn replica(
     path: Path<(String, String, String)>,
 ) -> (StatusCode, &'static str) {
     respond(&state.0, path.0, |view, server| view.readers.as_ref().is_some_and(|readers| readers.contains(server)))
+        .await
 }
 
-fn respond(
+async fn respond(
     registry: &ClusterRegistry,
     (namespace, name, server): (String, String, String),
     is_target: impl Fn(&ClusterView, &ServerAddr) -> bool,
@@ -40,7 +41,12 @@ fn respond(
     let Ok(server) = server.parse::<ServerAddr>() else {
         return (StatusCode::BAD_REQUEST, "invalid server address: expected HOST:PORT\n");
     };
-    match registry.view(&ClusterKey { namespace, name }) {
+    let key = ClusterKey { namespace, name };
+    let view = match registry.handle(&key).filter(ClusterHandle::is_remote) {
+        Some(handle) => handle.query().await.and_then(|state| state.view.clone()),
+        None => registry.view(&key),
+    };
+    match view {
         Some(view) if is_target(&view, &server) => (StatusCode::OK, "yes\n"),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "no\n"),
         None => (StatusCode::NOT_FOUND, "cluster not found, or not managed by this operator\n"),
@@ -54,7 +60,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::cluster::{inputs::ClusterResources, registry::ClusterHandle, status::tests::view},
+        controllers::cluster::{inputs::ClusterResources, status::tests::view},
         core::{model::id::Epoch, report::status::Writer},
     };
 

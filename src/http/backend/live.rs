@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::orchestrator::ApiBackend;
 use crate::{
-    controllers::cluster::registry::ClusterHandle,
+    controllers::cluster::{registry::ClusterHandle, remote::RECORDING_MAX},
     core::{
         model::id::{ClusterKey, ServerAddr},
         report::{
@@ -26,12 +26,8 @@ use crate::{
         },
     },
     engine::{cluster_state::ClusterState, recording::Recording, what_if},
-    http::orchestrator::Clusters,
     k8s::recovery_switch::Recoveries,
 };
-
-/// Maximum size of a recording in bytes, enough for thousands of servers.
-const RECORDING_MAX: usize = 8 << 20;
 
 type Refusal = (StatusCode, String);
 
@@ -45,9 +41,10 @@ pub(crate) fn routes(backend: ApiBackend) -> Router {
 
 impl ApiBackend {
     /// Returns the cluster's handle if `uid` matches. A wrong UID gets the same 404 as an unknown cluster, so the
-    /// response does not reveal whether the cluster exists.
-    fn authorize(&self, namespace: String, name: String, uid: &str) -> Result<ClusterHandle, Refusal> {
-        let handle = self.registry.handle(&ClusterKey { namespace, name });
+    /// response does not reveal whether the cluster exists. So does a cluster that other replicas monitor, because the
+    /// callers of these endpoints ask those replicas themselves.
+    fn authorize(&self, key: &ClusterKey, uid: &str) -> Result<ClusterHandle, Refusal> {
+        let handle = self.registry.handle(key).filter(|handle| !handle.is_remote());
         let own = |handle: &ClusterHandle| {
             handle.resources.borrow().desired.as_ref().is_some_and(|desired| desired.uid == uid)
         };
@@ -56,15 +53,15 @@ impl ApiBackend {
             .ok_or_else(|| (StatusCode::NOT_FOUND, "cluster not found, or not managed by this operator".to_owned()))
     }
 
-    fn envelope<T>(&self, what: T) -> OperatorResponse<T> {
-        let node = self.node();
+    fn envelope<T>(&self, key: &ClusterKey, what: T) -> OperatorResponse<T> {
+        let node = self.node_of(key);
         OperatorResponse { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
     }
 
     /// Returns notes about the whole operator that qualify a failure prediction: this operator replica is a standby,
     /// there is no leader, or recoveries are disabled.
-    fn operator_notes(&self) -> Vec<String> {
-        let (node, mut notes) = (self.node(), Vec::new());
+    fn operator_notes(&self, key: &ClusterKey) -> Vec<String> {
+        let (node, mut notes) = (self.node_of(key), Vec::new());
         match &node.leader {
             _ if node.leads => {}
             Some(leader) => {
@@ -90,8 +87,9 @@ async fn live(
     State(backend): State<ApiBackend>,
     Path((namespace, name, uid)): Path<(String, String, String)>,
 ) -> Result<Json<OperatorResponse<Servers>>, Refusal> {
-    let state = query(&backend.authorize(namespace, name, &uid)?).await?;
-    Ok(Json(backend.envelope(Servers::of(&state.snapshot))))
+    let key = ClusterKey { namespace, name };
+    let state = query(&backend.authorize(&key, &uid)?).await?;
+    Ok(Json(backend.envelope(&key, Servers::of(&state.snapshot))))
 }
 
 async fn kill(
@@ -99,15 +97,16 @@ async fn kill(
     Path((namespace, name, uid, server)): Path<(String, String, String, String)>,
 ) -> Result<Json<OperatorResponse<FailurePrediction>>, Refusal> {
     let server = server.parse::<ServerAddr>().map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
-    let handle = backend.authorize(namespace, name, &uid)?;
+    let key = ClusterKey { namespace, name };
+    let handle = backend.authorize(&key, &uid)?;
     let state = query(&handle).await?;
     let found = what_if::predict_failure(&state, &server);
     let mut found = found.map_err(|reason| (StatusCode::UNPROCESSABLE_ENTITY, reason))?;
     if found.does == PredictedAction::FailsOver {
         found.clients = write_routes(&handle);
     }
-    found.notes.extend(backend.operator_notes());
-    Ok(Json(backend.envelope(found)))
+    found.notes.extend(backend.operator_notes(&key));
+    Ok(Json(backend.envelope(&key, found)))
 }
 
 /// Returns descriptions of the Service and the other routing targets (DNS names, proxies, Consul keys) that direct
@@ -123,7 +122,7 @@ async fn recording(
     State(backend): State<ApiBackend>,
     Path((namespace, name, uid)): Path<(String, String, String)>,
 ) -> Result<Response, Refusal> {
-    let state = query(&backend.authorize(namespace, name, &uid)?).await?;
+    let state = query(&backend.authorize(&ClusterKey { namespace, name }, &uid)?).await?;
     let recording = Recording::of(Arc::unwrap_or_clone(state), env!("CARGO_PKG_VERSION"));
     let nothing = || (StatusCode::SERVICE_UNAVAILABLE, "the cluster has not been probed yet; retry shortly".to_owned());
     json_response(&recording.ok_or_else(nothing)?)

@@ -20,13 +20,16 @@ use tokio::{sync::watch, time::timeout};
 
 use super::reload::Files;
 use crate::{
+    api::MysqlCluster,
     controllers::{
         cluster::{
             inputs::{self, ClusterResources},
             mysql_cluster::Known,
             registry::{ClusterHandle, ClusterRegistry, RESPONSE_TIMEOUT},
+            status::is_managed,
         },
         failover::records::history::is_unacknowledged,
+        shards::Shards,
     },
     core::model::{
         gtid::GtidSet,
@@ -57,6 +60,8 @@ pub(crate) struct ApiBackend {
     pub(crate) registry: ClusterRegistry,
     pub(crate) client: Client,
     pub(crate) leader: Leader,
+    /// `None` with a single leader.
+    pub(crate) shards: Option<Shards>,
     pub(crate) clock: SystemClock,
     pub(crate) pod_name: String,
     pub(crate) switch: Switch,
@@ -73,7 +78,8 @@ pub(crate) struct ApiBackend {
 /// accepted.
 async fn cluster(key: ClusterKey, handle: ClusterHandle, backend: &ApiBackend, allow_cached: bool) -> Option<Cluster> {
     let picture = if allow_cached { handle.recent(backend.clock.now()).await } else { handle.query().await }?;
-    let age = Duration::from_millis(backend.clock.now().since_ms(picture.snapshot.at));
+    let age_ms = if handle.is_remote() { 0 } else { backend.clock.now().since_ms(picture.snapshot.at) };
+    let age = Duration::from_millis(age_ms);
     let object = backend.known.borrow().get(&key).cloned();
     let resources = handle.resources.borrow();
     let domain = picture.view.as_ref().and_then(|view| view.domain.clone());
@@ -95,8 +101,15 @@ async fn cluster(key: ClusterKey, handle: ClusterHandle, backend: &ApiBackend, a
 impl ApiBackend {
     /// Queries the given clusters concurrently, and returns those that respond, sorted by namespace and name.
     async fn query_all(&self, handles: BTreeMap<ClusterKey, ClusterHandle>, allow_cached: bool) -> Vec<Cluster> {
-        let queries: FuturesUnordered<_> =
-            handles.into_iter().map(|(key, handle)| cluster(key, handle, self, allow_cached)).collect();
+        // Other replicas are not asked for all their clusters with every request.
+        let many = handles.len() > 1;
+        let queries: FuturesUnordered<_> = handles
+            .into_iter()
+            .map(|(key, handle)| {
+                let allow_cached = allow_cached || many && handle.is_remote();
+                cluster(key, handle, self, allow_cached)
+            })
+            .collect();
         let mut clusters: Vec<_> = queries.filter_map(|cluster| async { cluster }).collect().await;
         clusters.iter_mut().for_each(|cluster| self.drop_taken_alias(cluster));
         clusters.sort_by(|one, other| one.key.cmp(&other.key));
@@ -108,7 +121,21 @@ impl ApiBackend {
     fn missing(&self, responded: &[Cluster]) -> Option<ClusterKey> {
         let known = self.known.borrow();
         let mut missing = known.keys().filter(|key| responded.binary_search_by(|one| one.key.cmp(key)).is_err());
-        missing.find(|key| self.registry.refused(key).is_none()).cloned()
+        // Only the replicas that probe a cluster know of its ownership conflict. The others read that from its status.
+        let lost_conflict = |key: &ClusterKey| {
+            let has_status = |object: &&Arc<MysqlCluster>| object.status.is_some();
+            self.registry.handle(key).is_some_and(|handle| handle.is_remote())
+                && known.get(key).filter(has_status).and_then(|object| is_managed(object)) == Some(false)
+        };
+        missing.find(|key| self.registry.refused(key).is_none() && !lost_conflict(key)).cloned()
+    }
+
+    /// Like [`Clusters::node`], with the leader of one cluster's shard.
+    pub(super) fn node_of(&self, cluster: &ClusterKey) -> Node {
+        let Some(shards) = &self.shards else { return self.node() };
+        let holder = shards.term(cluster).borrow().as_ref().and_then(|leader| leader.standing().holder);
+        let leads = shards.leader_until(cluster).is_some_and(|until| until > self.clock.now());
+        Node { leader: holder.as_deref().map(lease::pod).map(str::to_owned), leads, ..self.node() }
     }
 }
 
@@ -141,7 +168,8 @@ impl Clusters for ApiBackend {
     }
 
     fn catch_up<'a>(&'a self, cluster: &'a ClusterKey, servers: &'a [ServerAddr]) -> BoxFuture<'a, ()> {
-        let (since, handle) = (self.clock.now(), self.registry.handle(cluster).filter(|_| !self.node().leads));
+        let (since, handle) = (self.clock.now(), self.registry.handle(cluster));
+        let handle = handle.filter(|handle| !handle.is_remote() && !self.node_of(cluster).leads);
         Box::pin(async move {
             if let Some(handle) = handle {
                 handle.catch_up(servers, since).await;
@@ -184,15 +212,23 @@ impl Clusters for ApiBackend {
 
     fn node(&self) -> Node {
         let ElectionState { holder, leader_until, .. } = self.leader.standing();
+        let leads = leader_until.is_some_and(|until| until > self.clock.now());
+        // With shards, all replicas hold the main Lease together, and each reports itself.
+        let holder = if leads { Some(self.pod_name.as_str()) } else { holder.as_deref().map(lease::pod) };
         Node {
             name: self.pod_name.clone(),
-            leader: holder.as_deref().map(lease::pod).map(str::to_owned),
-            leads: leader_until.is_some_and(|until| until > self.clock.now()),
+            leader: holder.map(str::to_owned),
+            leads,
             version: env!("CARGO_PKG_VERSION"),
         }
     }
 
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>> {
+        if self.shards.is_some() {
+            let reason =
+                "the operator runs with shards, so no single replica is the leader; delete a pod to move its shards";
+            return Box::pin(std::future::ready(Err(reason.to_owned())));
+        }
         Box::pin(self.leader.hand_over(to))
     }
 

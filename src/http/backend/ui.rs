@@ -168,7 +168,7 @@ pub(crate) mod tests {
         let (registry, client) = (ClusterRegistry::default(), server.client());
         let (switch, recoveries) = (Switch::new(&client, "prod", "baton"), watch::channel(Some(Recoveries::Enabled)).1);
         let (pod_name, files) = ("baton-0".to_owned(), None);
-        ApiBackend { registry, client, leader, clock, pod_name, known, synced, switch, recoveries, files }
+        ApiBackend { registry, client, leader, clock, pod_name, known, synced, switch, recoveries, files, shards: None }
     }
 
     pub(crate) fn with_shop() -> ApiServer {

@@ -55,12 +55,22 @@ struct Contender<C> {
 
 impl<C: Clock> Contender<C> {
     fn start(server: &FakeServer, clock: &Arc<C>, name: &str, timing: Timing) -> Self {
+        Self::start_as(server, clock, name, timing, |elector| elector)
+    }
+
+    fn start_as(
+        server: &FakeServer,
+        clock: &Arc<C>,
+        name: &str,
+        timing: Timing,
+        kind: fn(Elector<C>) -> Elector<C>,
+    ) -> Self {
         let (client, connection) = server.client();
         let (namespace, lease) = ("ops".to_owned(), "baton".to_owned());
         let settings = Settings { namespace, name: lease, identity: name.to_owned(), timing };
         let (elector, leader) = Elector::new(client, settings, Arc::clone(clock));
         let end = CancellationToken::new();
-        let task = tokio::spawn(elector.run(end.clone()));
+        let task = tokio::spawn(kind(elector).run(end.clone()));
         Self { task, end, leader, connection, clock: Arc::clone(clock) }
     }
 
@@ -283,4 +293,29 @@ async fn a_standby_stops_without_touching_the_lease() {
 fn identities_of_one_pod_differ() {
     let (one, two) = (identity("baton-0"), identity("baton-0"));
     assert!(one.starts_with("baton-0_") && one != two, "{one} {two}");
+}
+
+/// Rolls from a single leader to eight replicas with shards, to another number of shards, and back.
+#[tokio::test(start_paused = true)]
+async fn joint_holders_keep_the_lease_together_and_exclude_every_other_identity() {
+    let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+    let group = |name, count| -> Vec<_> {
+        let kind = if count == 1 { |elector| elector } else { Elector::joint };
+        (0..count).map(|_| Contender::start_as(&server, &clock, name, Timing::FAST, kind)).collect()
+    };
+    let mut old = group("single", 1);
+    old[0].leader_at().await;
+    for (name, count) in [("16-shards", 8), ("32-shards", 3), ("single-again", 1)] {
+        let new = group(name, count);
+        for step in 0..3000 {
+            if step == 2000 {
+                assert!(old.iter().all(Contender::is_leader), "a holder lost the Lease before {name}");
+                old.iter().for_each(|contender| contender.task.abort());
+            }
+            pass(10).await;
+            assert!(!(old.iter().any(Contender::is_leader) && new.iter().any(Contender::is_leader)), "{name}");
+        }
+        assert!(new.iter().all(Contender::is_leader), "{name}");
+        old = new;
+    }
 }

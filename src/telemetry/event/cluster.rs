@@ -125,6 +125,20 @@ impl Event for ClusterRemoved<'_> {
     }
 }
 
+/// Other operator replicas monitor a cluster. Emitting this event removes its metric series from this one.
+#[derive(Debug, Clone, Copy)]
+pub struct ClusterMoved<'a> {
+    /// Namespace and name of the `MysqlCluster`.
+    pub cluster: &'a ClusterKey,
+}
+
+impl Event for ClusterMoved<'_> {
+    fn emit(&self, metrics: &Metrics) {
+        metrics.forget(self.cluster);
+        tracing::debug!(cluster = %self.cluster, "other operator replicas monitor the cluster");
+    }
+}
+
 // Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ClusterViewChanged as ClusterShown;

@@ -62,6 +62,8 @@ impl Event for LeaseWritten<'_> {
         metrics.lease_renewal(outcome, took_ms, at_unix_ms);
         if outcome == WriteOutcome::Applied {
             tracing::trace!(lease, took_ms, "wrote the leader election Lease");
+        } else if outcome == WriteOutcome::Conflict {
+            tracing::debug!(lease, took_ms, "another operator replica wrote the Lease first");
         } else {
             tracing::warn!(lease, took_ms, error, "failed to write the leader election Lease");
         }

@@ -45,6 +45,14 @@ pub const OPERATOR: &[Alert] = &[
         advice: "Check the Kubernetes API server and the operator's Lease.",
     },
     Alert {
+        name: "BatonShardWithoutLeader",
+        severity: Severity::Critical,
+        hold: "2m",
+        expr: "sum by (job, namespace) (baton_shards_led) < max by (job, namespace) (baton_shards)",
+        about: "A shard has no leader, so a failed primary in it will not be replaced.",
+        advice: "Check the Kubernetes API server and the operator's Leases. All replicas need the same number of shards.",
+    },
+    Alert {
         name: "BatonTwoLeaders",
         severity: Severity::Critical,
         hold: "1m",

@@ -130,20 +130,8 @@ pub(super) fn all() -> Vec<Panel> {
     panels
 }
 
-/// Returns the panels of the dashboard for a single cluster.
-pub(super) fn one() -> Vec<Panel> {
-    let of = "{cluster=\"$cluster\"}";
-    let condition_panel = |title, description, kind| {
-        let query = format!("max(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})");
-        Panel { title, description, kind: Kind::Condition, size: (4, 4), queries: vec![(query, "")] }
-    };
-    let number = |title, description, metric| Panel {
-        title,
-        description,
-        kind: Kind::Number,
-        size: (4, 4),
-        queries: vec![(format!("max({metric}{of})"), "")],
-    };
+/// Returns the graphs of one cluster's probes and replication.
+fn health(of: &str) -> Vec<Panel> {
     let lines = |title, description, unit, query: String, by| Panel {
         title,
         description,
@@ -151,21 +139,7 @@ pub(super) fn one() -> Vec<Panel> {
         size: (12, 8),
         queries: vec![(query, by)],
     };
-    let mut panels = vec![
-        condition_panel("Ready", "Clients can write to the primary.", "Ready"),
-        condition_panel("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
-        condition_panel("Durable", "Confirmed commits survive the loss of the primary.", "Durable"),
-        condition_panel("Automatic", "Automatic failover is enabled.", "Automatic"),
-        number("Servers", "Number of MySQL servers in the cluster.", "baton_cluster_servers"),
-        number("Epoch", "Counter that increases with each change of primary.", "baton_cluster_epoch"),
-        problems(of),
-        Panel {
-            title: "Conditions",
-            description: "The conditions of the MysqlCluster.",
-            kind: Kind::Timeline,
-            size: (24, 8),
-            queries: vec![(format!("max by (type) (baton_cluster_condition{of})"), "{{type}}")],
-        },
+    vec![
         lines(
             "Analyses",
             "Number of affected servers, by analysis code.",
@@ -201,7 +175,40 @@ pub(super) fn one() -> Vec<Panel> {
             format!("max(baton_cluster_expected_failover_seconds{of})"),
             "failover",
         ),
+    ]
+}
+
+/// Returns the panels of the dashboard for a single cluster.
+pub(super) fn one() -> Vec<Panel> {
+    let of = "{cluster=\"$cluster\"}";
+    let condition_panel = |title, description, kind| {
+        let query = format!("max(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})");
+        Panel { title, description, kind: Kind::Condition, size: (4, 4), queries: vec![(query, "")] }
+    };
+    let number = |title, description, metric| Panel {
+        title,
+        description,
+        kind: Kind::Number,
+        size: (4, 4),
+        queries: vec![(format!("max({metric}{of})"), "")],
+    };
+    let mut panels = vec![
+        condition_panel("Ready", "Clients can write to the primary.", "Ready"),
+        condition_panel("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
+        condition_panel("Durable", "Confirmed commits survive the loss of the primary.", "Durable"),
+        condition_panel("Automatic", "Automatic failover is enabled.", "Automatic"),
+        number("Servers", "Number of MySQL servers in the cluster.", "baton_cluster_servers"),
+        number("Epoch", "Counter that increases with each change of primary.", "baton_cluster_epoch"),
+        problems(of),
+        Panel {
+            title: "Conditions",
+            description: "The conditions of the MysqlCluster.",
+            kind: Kind::Timeline,
+            size: (24, 8),
+            queries: vec![(format!("max by (type) (baton_cluster_condition{of})"), "{{type}}")],
+        },
     ];
+    panels.extend(health(of));
     panels.extend(outcomes(of));
     panels.extend(instances(of));
     panels.extend(backups(of));

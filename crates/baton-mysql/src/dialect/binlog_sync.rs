@@ -33,5 +33,5 @@ pub(crate) fn restore() -> String {
 }
 
 fn replace(from: u32, to: u32) -> String {
-    format!("SET GLOBAL sync_binlog = IF(@@global.sync_binlog = {from}, {to}, @@global.sync_binlog)")
+    format!("SET GLOBAL sync_binlog = CAST(IF(@@global.sync_binlog = {from}, {to}, @@global.sync_binlog) AS UNSIGNED)")
 }

@@ -1,0 +1,95 @@
+//! The shards that this operator replica monitors, and the replicas that monitor the others.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use tokio::sync::watch;
+
+use super::shared::Shared;
+use crate::{
+    core::{
+        model::{id::ClusterKey, time::Mono},
+        shards::shard_of,
+    },
+    engine::ports::Leadership,
+    k8s::lease::Leader,
+};
+
+/// A period in which this replica monitors a shard, with its election. The period ends when its leadership does, so no
+/// task ever acts on what it knew from an earlier term. `None` while the replica does not monitor the shard.
+pub(crate) type Term = Option<Leader>;
+
+/// The state of all shards. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct Shards {
+    count: u16,
+    terms: Arc<BTreeMap<u16, watch::Sender<Term>>>,
+    /// The health ports of the other replicas that monitor each shard, its leader first.
+    peers: Arc<Mutex<BTreeMap<u16, Vec<SocketAddr>>>>,
+}
+
+impl Shards {
+    pub(crate) fn new(count: u16) -> Self {
+        let terms = (0..count).map(|shard| (shard, watch::Sender::new(None))).collect();
+        Self { count, terms: Arc::new(terms), peers: Arc::default() }
+    }
+
+    pub(crate) fn count(&self) -> u16 {
+        self.count
+    }
+
+    pub(crate) fn of(&self, cluster: &ClusterKey) -> u16 {
+        shard_of(cluster, self.count)
+    }
+
+    /// Starts or ends a term, which restarts the tasks of the shard's clusters.
+    pub(crate) fn set_term(&self, shard: u16, term: Term) {
+        if let Some(sender) = self.terms.get(&shard) {
+            sender.send_replace(term);
+        }
+    }
+
+    pub(crate) fn term(&self, cluster: &ClusterKey) -> watch::Receiver<Term> {
+        self.terms.get(&self.of(cluster)).map_or_else(|| watch::channel(None).1, watch::Sender::subscribe)
+    }
+
+    /// Returns the time until which this replica leads a cluster.
+    pub(crate) fn leader_until(&self, cluster: &ClusterKey) -> Option<Mono> {
+        self.term(cluster).borrow().as_ref()?.leader_until()
+    }
+
+    pub(crate) fn set_peers(&self, peers: BTreeMap<u16, Vec<SocketAddr>>) {
+        *self.peers.lock().unwrap_or_else(PoisonError::into_inner) = peers;
+    }
+
+    pub(crate) fn peers(&self, cluster: &ClusterKey) -> Vec<SocketAddr> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner).get(&self.of(cluster)).cloned().unwrap_or_default()
+    }
+}
+
+/// Runs `task` for a cluster, and starts it again whenever a term of its shard starts or ends. The task gets the state of
+/// that term, or `None` between terms. Without shards there is only one term.
+pub(crate) async fn each_term<F: Future<Output = ()>>(
+    shared: Shared,
+    key: ClusterKey,
+    task: impl Fn(Option<Shared>) -> F,
+) {
+    let Some(shards) = &shared.shards else { return task(Some(shared)).await };
+    let mut term = shards.term(&key);
+    loop {
+        let current = term.borrow_and_update().clone().map(|leader| shared.in_shard(shards.of(&key), leader));
+        let running = async {
+            task(current).await;
+            pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            changed = term.changed() => if changed.is_err() { return },
+            () = running => {}
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Starts the controllers that are outside the failover path.
+
+use tokio::sync::watch;
+
+use super::Settings;
+use crate::controllers::{
+    backups,
+    cluster::mysql_cluster::{Controller, Known},
+    failover::finalizers::Finalizers,
+    fleet, instances,
+    shared::Shared,
+    tasks::{Task, spawn},
+    users,
+};
+
+/// The inputs of the controllers.
+#[derive(Clone)]
+pub(super) struct Controllers {
+    settings: Settings,
+    pub(super) known: watch::Receiver<Known>,
+    finalizers: Finalizers,
+}
+
+impl Controllers {
+    pub(super) fn new(settings: &Settings, clusters: &Controller) -> Self {
+        Self { settings: settings.clone(), known: clusters.known(), finalizers: clusters.finalizers() }
+    }
+
+    /// Starts the controllers for the clusters that `shared` serves. Fleets and finalizers belong to the first shard.
+    pub(super) fn start(&self, shared: &Shared) -> Vec<Task> {
+        let (settings, namespaces, known) =
+            (&self.settings, || self.settings.namespaces.clone(), || self.known.clone());
+        let mut tasks = vec![
+            spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), known())),
+            spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), known())),
+        ];
+        tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), known()))));
+        if shared.shard.is_none_or(|shard| shard == 0) {
+            let leading = shared.clone();
+            // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
+            tasks.push(spawn(self.finalizers.clone().run(shared.low_priority_client.clone(), move || leading.leads())));
+            tasks.push(spawn(fleet::run(shared.clone(), namespaces())));
+        }
+        tasks
+    }
+}

@@ -1,0 +1,208 @@
+//! Runs this replica's part of the shards: follows the assignment, and starts and ends the terms of its shards.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::join_all;
+use kube::Client;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+
+use super::{Settings, Sharding, controllers::Controllers};
+use crate::{
+    controllers::{shards::Shards, shared::Shared, tasks::spawn},
+    core::{
+        election::{Lost, Outcome},
+        report::status::Reachability,
+        shards::{self, Duty, Replicas},
+    },
+    engine::clock::SystemClock,
+    k8s::{
+        lease::{self, Elector},
+        replicas::{Replica, ReplicaList},
+    },
+};
+
+/// Shortest time between two exchanges with the other replicas.
+const ROUND: Duration = Duration::from_secs(1);
+/// Time before the first assignment. Replicas that start together would otherwise each begin with all shards.
+const FIRST_ROUNDS: Duration = Duration::from_secs(2);
+/// Time after which a shard counts as warm although some of its clusters have not been probed.
+const WARM_AFTER: Duration = Duration::from_secs(30);
+
+/// A running term of one shard.
+struct Term {
+    shared: Shared,
+    started: Instant,
+    warm: bool,
+    /// Whether the last round showed this replica as the shard's leader.
+    leads: bool,
+    /// Ends the term after its leadership has run out.
+    end: CancellationToken,
+    task: AbortOnDropHandle<()>,
+}
+
+impl Term {
+    fn holds_lease(&self) -> bool {
+        self.shared.leader.standing().leader_until.is_some()
+    }
+}
+
+/// The task that decides which shards this replica monitors.
+pub(super) struct Coordinator {
+    pub(super) shared: Shared,
+    pub(super) shards: Shards,
+    pub(super) sharding: Sharding,
+    pub(super) settings: Settings,
+    pub(super) lease_client: Client,
+    pub(super) controllers: Controllers,
+    /// Releases the shards' Leases. It is cancelled after all tasks that act on servers have stopped.
+    pub(super) release: CancellationToken,
+}
+
+impl Coordinator {
+    /// Runs until the shards are released, or the main Lease is lost. `joint` is the election for that Lease.
+    pub(super) async fn run(self, joint: Elector<SystemClock>) -> Result<Outcome, Lost> {
+        let (settings, mut terms) = (&self.settings, BTreeMap::new());
+        let (lease, timing) = ((settings.lease_namespace.as_str(), settings.lease_name.as_str()), settings.timing);
+        let gone_after = Duration::from_millis(timing.lease_ms()) * 2;
+        let mut list =
+            ReplicaList::new(self.lease_client.clone(), lease, &settings.pod_name, self.shards.count(), gone_after);
+        let mut joint = spawn(joint.joint().run(CancellationToken::new()));
+        tokio::select! {
+            lost = &mut joint => return lost.unwrap_or(Err(Lost::Validity)),
+            () = self.balance(&mut list, &mut terms) => {}
+            () = self.release.cancelled() => {}
+        }
+        tokio::join!(join_all(terms.into_values().map(|term| term.task)), list.leave());
+        Ok(Outcome::Released)
+    }
+
+    async fn balance(&self, list: &mut ReplicaList, terms: &mut BTreeMap<u16, Term>) {
+        let (started, mut failing) = (Instant::now(), false);
+        loop {
+            let own = self.describe(terms);
+            let replicas = list.exchange(&own).await;
+            match &replicas {
+                Ok(replicas) if started.elapsed() >= FIRST_ROUNDS => self.follow(replicas, terms),
+                Err(error) if !failing => {
+                    tracing::warn!(%error, "failed to list the operator replicas; the shards stay as they are")
+                }
+                _ => {}
+            }
+            failing = replicas.is_err();
+            sleep(ROUND.max(Duration::from_millis(self.settings.timing.retry_ms()))).await;
+        }
+    }
+
+    /// Updates the state of the terms, reports their changes, and returns what the other replicas need to know.
+    fn describe(&self, terms: &mut BTreeMap<u16, Term>) -> Replica {
+        for (shard, term) in terms.iter_mut() {
+            term.warm = term.warm || term.started.elapsed() >= WARM_AFTER || self.is_probed(*shard);
+            let leads = term.shared.leads() && !term.task.is_finished();
+            if std::mem::replace(&mut term.leads, leads) != leads {
+                self.report(*shard, leads);
+            }
+        }
+        terms.retain(|_, term| !term.task.is_finished());
+        self.shared.metrics.shards(self.shards.count(), terms.values().filter(|term| term.leads).count());
+        let with = |is: fn(&Term) -> bool| terms.iter().filter(|(_, term)| is(term)).map(|(shard, _)| *shard).collect();
+        Replica { address: self.sharding.address, warm: with(|term| term.warm), led: with(Term::holds_lease) }
+    }
+
+    fn report(&self, shard: u16, leads: bool) {
+        if leads {
+            tracing::info!(shard, "this operator replica is now the leader of the shard");
+        } else {
+            tracing::info!(shard, "this operator replica is no longer the leader of the shard");
+        }
+        // Alerts expect `baton_leader` on exactly one replica.
+        if shard == 0 {
+            self.shared.metrics.leading(leads);
+        }
+    }
+
+    /// Checks whether every server of the shard has been probed.
+    fn is_probed(&self, shard: u16) -> bool {
+        let (registry, known) = (&self.shared.registry, self.controllers.known.borrow());
+        known.keys().filter(|key| self.shards.of(key) == shard).all(|key| match registry.view(key) {
+            Some(view) => view.servers.iter().all(|server| server.state != Reachability::Unknown),
+            None => registry.refused(key).is_some(),
+        })
+    }
+
+    /// Starts and ends terms as the assignment requires.
+    fn follow(&self, replicas: &BTreeMap<String, Replica>, terms: &mut BTreeMap<u16, Term>) {
+        let me = self.settings.pod_name.as_str();
+        self.shards.set_peers((0..self.shards.count()).map(|shard| (shard, peers(replicas, me, shard))).collect());
+        let warm: Replicas = replicas.iter().map(|(name, replica)| (name.clone(), replica.warm.clone())).collect();
+        let recovering: BTreeSet<_> = self.shared.registry.recovering().iter().map(|key| self.shards.of(key)).collect();
+        for (shard, assignment) in shards::assign(self.shards.count(), &warm) {
+            let duty = match terms.get(&shard) {
+                Some(term) if term.holds_lease() => Duty::Leader { recovering: recovering.contains(&shard) },
+                Some(_) => Duty::Standby,
+                None => Duty::None,
+            };
+            match (terms.get(&shard), assignment.keeps(shard, me, duty, &warm)) {
+                (None, true) => drop(terms.insert(shard, self.start(shard, assignment.leader == me))),
+                (Some(term), false) => term.end.cancel(),
+                _ => {}
+            }
+        }
+    }
+
+    fn start(&self, shard: u16, preferred: bool) -> Term {
+        let (name, timing) = (&self.settings.lease_name, self.settings.timing);
+        let lease = lease::Settings {
+            namespace: self.settings.lease_namespace.clone(),
+            name: format!("{name}-shard-{shard}-of-{}", self.shards.count()),
+            // A new identity, because an election must not inherit the Lease of an earlier term.
+            identity: lease::identity(&self.settings.pod_name),
+            timing,
+        };
+        let (elector, leader) = Elector::new(self.lease_client.clone(), lease, Arc::new(self.shared.clock.clone()));
+        let (shared, end) = (self.shared.in_shard(shard, leader.within(&self.shared.leader)), CancellationToken::new());
+        // A standby joins the election late, so that the assigned leader gets a Lease that is free.
+        let (delay, release) =
+            (Duration::from_millis(if preferred { 0 } else { timing.lease_ms() }), self.release.clone());
+        let election = async move {
+            if timeout(delay, release.cancelled()).await.is_err()
+                && let Err(lost) = elector.run(release).await
+            {
+                tracing::warn!(shard, reason = %lost, "lost the Lease of the shard");
+            }
+        };
+        self.shards.set_term(shard, Some(shared.leader.clone()));
+        let task = spawn(run_term(shared.clone(), self.controllers.clone(), election, end.clone()));
+        Term { shared, started: Instant::now(), warm: false, leads: false, end, task }
+    }
+}
+
+/// Runs the election and the controllers of one term. A term that is given up stops renewing its Lease and lets it
+/// expire, so that no action of it can overlap with the next leader's.
+async fn run_term(
+    shared: Shared,
+    controllers: Controllers,
+    election: impl Future<Output = ()>,
+    end: CancellationToken,
+) {
+    let _controllers = controllers.start(&shared);
+    if end.run_until_cancelled(election).await.is_none() {
+        sleep(shared.leadership_left()).await;
+    }
+    if let Some((shards, shard)) = shared.shards.as_ref().zip(shared.shard) {
+        shards.set_term(shard, None);
+    }
+}
+
+/// Returns the other replicas that can report on a shard, its leader first.
+fn peers(replicas: &BTreeMap<String, Replica>, me: &str, shard: u16) -> Vec<SocketAddr> {
+    let others = replicas.iter().filter(|(name, _)| *name != me).map(|(_, replica)| replica);
+    let mut monitoring: Vec<_> = others.filter(|it| it.led.contains(&shard) || it.warm.contains(&shard)).collect();
+    monitoring.sort_by_key(|replica| !replica.led.contains(&shard));
+    monitoring.into_iter().map(|replica| replica.address).collect()
+}
