@@ -47,7 +47,7 @@ use crate::{
         events::Events,
         lease::{self, Elector},
         priority,
-        recovery_switch::Switch,
+        recovery_switch::{RecoverySwitchReceiver, Switch},
     },
     telemetry::{
         event::{
@@ -190,7 +190,6 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let shards = settings.sharding.map(|sharding| Shards::new(sharding.shards));
     let leadership_log = shards.is_none().then(|| spawn(changes));
     let (ready, is_ready) = watch::channel(false);
-    let (registry, level) = (ClusterRegistry::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
     let (switch_sender, recoveries) = watch::channel(None);
     let _switch = spawn(switch.clone().follow(switch_sender));
@@ -199,23 +198,6 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         .with_nodes(settings.nodes)
         .with_switch(recoveries.clone())
         .with_shards(shards.clone());
-    let backend = ApiBackend {
-        known: controller.known(),
-        synced: controller.synced(),
-        registry: registry.clone(),
-        client: client.clone(),
-        leader: leader.clone(),
-        shards: shards.clone(),
-        clock: clock.clone(),
-        pod_name: settings.pod_name.clone(),
-        switch,
-        recoveries: recoveries.clone(),
-        files: settings.files.clone(),
-    };
-    let endpoints = endpoints::Endpoints { metrics: Arc::clone(&metrics), ready: is_ready, level, backend };
-    let http = serve(&settings, &endpoints, &stop).await?;
-    log_start(&settings, &identity, &metrics);
-
     let (events, publishing) = Events::new(&client, &identity);
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
@@ -231,7 +213,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         jobs: settings.jobs.clone(),
         shutdown: Shutdown::default(),
         limiter: RecoveryLimiter::default(),
-        registry,
+        registry: ClusterRegistry::default(),
         traces,
         owners: controller.owners(),
         routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
@@ -239,6 +221,12 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         shards,
         shard: None,
     };
+    let backend = api_backend(&shared, &settings, &controller, switch, recoveries);
+    let (metrics, level) = (Arc::clone(&shared.metrics), settings.level.clone());
+    let endpoints = endpoints::Endpoints { metrics, ready: is_ready, level, backend };
+    let http = serve(&settings, &endpoints, &stop).await?;
+    log_start(&settings, &shared.identity, &shared.metrics);
+
     let release = CancellationToken::new();
     let (mut election, controllers) =
         start_election(&shared, &settings, &controller, (elector, lease_client), &release);
@@ -258,6 +246,28 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let _closed = timeout(SHUTDOWN_STEP_TIMEOUT, http.join_all()).await;
     drop(leadership_log);
     result
+}
+
+fn api_backend(
+    shared: &Shared,
+    settings: &Settings,
+    controller: &Controller,
+    switch: Switch,
+    recoveries: RecoverySwitchReceiver,
+) -> ApiBackend {
+    ApiBackend {
+        known: controller.known(),
+        synced: controller.synced(),
+        registry: shared.registry.clone(),
+        client: shared.client.clone(),
+        leader: shared.leader.clone(),
+        shards: shared.shards.clone(),
+        clock: shared.clock.clone(),
+        pod_name: settings.pod_name.clone(),
+        switch,
+        recoveries,
+        files: settings.files.clone(),
+    }
 }
 
 /// Starts the election, and the controllers that run beside it. With shards, the coordinator starts both for each shard.

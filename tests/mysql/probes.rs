@@ -375,3 +375,16 @@ async fn semi_sync_replicas_are_identified_by_uuid() {
     }
     assert_eq!((source.clients, source.replicas), (2, Some(uuids)));
 }
+
+/// A failover changes the probe schedule. The configuration is then read again, however rare the checks are.
+#[tokio::test]
+async fn new_schedule_ends_the_long_pause_between_surveys() {
+    let topology = Topology::start(&Options::new(Series::Mysql80, 0)).await.unwrap();
+    let server = &topology.servers[0];
+    let mut watched = Watched::start(server.addr(), Reach { check_factor: Some(1000), ..options() }, pace(100));
+    for (interval_ms, enabled) in [(101, false), (102, true), (103, false)] {
+        server.query(&format!("SET GLOBAL event_scheduler = {}", u8::from(enabled))).await.unwrap();
+        watched.pace.send_replace(pace(interval_ms));
+        watched.until(|look| look.as_ref().is_ok_and(|seen| seen.setup.events.scheduler == enabled)).await.0.unwrap();
+    }
+}

@@ -33,6 +33,7 @@ pub(crate) fn options() -> Options {
         keeps_semi_sync: false,
         heartbeat_ms: 1000,
         connect_ms: 2000,
+        check_factor: None,
     }
 }
 

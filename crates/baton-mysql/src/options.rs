@@ -136,6 +136,8 @@ pub struct Options {
     pub heartbeat_ms: u64,
     /// Connection timeout, in milliseconds.
     pub connect_ms: u64,
+    /// Factor by which the background checks of a healthy server run less often. Probes are not affected.
+    pub check_factor: Option<u32>,
 }
 
 impl Options {
@@ -153,7 +155,13 @@ impl Options {
             keeps_semi_sync: false,
             heartbeat_ms: 1000,
             connect_ms: 10_000,
+            check_factor: None,
         }
+    }
+
+    /// Returns the interval of a background check whose normal interval is `normal`.
+    pub(crate) fn check_interval(&self, normal: std::time::Duration) -> std::time::Duration {
+        normal.saturating_mul(self.check_factor.unwrap_or(1).max(1))
     }
 }
 

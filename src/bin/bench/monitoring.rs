@@ -26,7 +26,9 @@ pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::R
     let [mut cpu, mut memory, mut polls] = [(); 3].map(|()| Values::new());
     for manager in settings.managers() {
         let process = match &manager {
-            Manager::Baton(program) | Manager::Baseline(program) => manager::operator(program, NAME, &[])?,
+            Manager::Baton(program) | Manager::Baseline(program) => {
+                manager::operator(program, NAME, &["--lease-tier", "Relaxed"])?
+            }
             Manager::Orchestrator(program) => manager::orchestrator(program, folder.path(), &fleet.servers()?).await?,
         };
         fleet.wait_until_ready(&kubernetes).await?;

@@ -126,6 +126,7 @@ pub(crate) fn options(connect: &Connect) -> Options {
         keeps_semi_sync: connect.keeps_semi_sync,
         heartbeat_ms: connect.heartbeat_ms,
         connect_ms: CONNECT_MS,
+        check_factor: connect.check_factor,
     }
 }
 
@@ -177,6 +178,7 @@ pub(crate) fn same_options(a: &Options, b: &Options) -> bool {
         && a.read_replica_hosts == b.read_replica_hosts
         && a.keeps_semi_sync == b.keeps_semi_sync
         && a.heartbeat_ms == b.heartbeat_ms
+        && a.check_factor == b.check_factor
 }
 
 #[cfg(test)]

@@ -188,6 +188,8 @@ pub struct Connect {
     pub keeps_semi_sync: bool,
     /// Heartbeat period for replication channels that have none of their own, in milliseconds.
     pub heartbeat_ms: u64,
+    /// Factor by which the background checks of a healthy server run less often.
+    pub check_factor: Option<u32>,
 }
 
 impl Connect {
@@ -488,6 +490,7 @@ fn connect(
         read_replica_hosts: spec.discovery.from == wire::DiscoverFrom::ReplicaHosts,
         keeps_semi_sync: spec.durability.mode == wire::DurabilityMode::SemiSync,
         heartbeat_ms: failover::detection(spec).heartbeat_ms,
+        check_factor: failover::check_factor(spec),
     })
 }
 

@@ -8,8 +8,11 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use futures::{FutureExt, future::OptionFuture};
+use futures::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, OptionFuture},
+    stream,
+};
 use jiff::Timestamp;
 use kube::Api;
 use tokio::{

@@ -59,6 +59,7 @@ fn options() -> Options {
         heartbeat_ms: 1000,
         read_replica_hosts: false,
         connect_ms: 2000,
+        check_factor: None,
     }
 }
 

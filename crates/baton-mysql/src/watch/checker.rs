@@ -82,7 +82,8 @@ impl Checker {
                 continue;
             }
             let options = self.options.borrow().clone();
-            if started && due(tested_at, if refusals == 0 { TEST_CONNECT_INTERVAL } else { TEST_CONNECT_RETRY }) {
+            let every = if refusals == 0 { options.check_interval(TEST_CONNECT_INTERVAL) } else { TEST_CONNECT_RETRY };
+            if started && due(tested_at, every) {
                 tested_at = Some(Instant::now());
                 refusals = Box::pin(self.test_new_connection(&options, refusals)).await;
             }

@@ -72,7 +72,9 @@ impl Surveyor {
     pub(super) async fn run(mut self) {
         let mut connected: watch::Receiver<bool> = self.checker.connected.clone();
         while connected.wait_for(|connected| *connected).await.is_ok() {
-            let pause = match Box::pin(self.round()).await {
+            let result = Box::pin(self.round()).await;
+            let settled = result.is_ok() && self.rounds > 1 && self.connection.is_some();
+            let pause = match result {
                 Ok(()) => ROUND,
                 Err(error) => {
                     tracing::debug!(server = %self.checker.addr, %error, "failed to read the server's configuration");
@@ -80,7 +82,26 @@ impl Surveyor {
                 }
             };
             sleep(pause).await;
+            if settled {
+                self.extend_pause().await;
+            }
         }
+    }
+
+    /// Extends the pause between rounds by `check_factor`. New options or a new schedule, as after a failover, end it
+    /// and make the survey due.
+    async fn extend_pause(&mut self) {
+        let Checker { options, pace, .. } = &mut self.checker;
+        let rest = options.borrow().check_interval(ROUND).saturating_sub(ROUND);
+        if rest.is_zero() {
+            return;
+        }
+        tokio::select! {
+            () = sleep(rest) => return,
+            Ok(()) = options.changed() => {}
+            Ok(()) = pace.changed() => {}
+        }
+        self.next_survey = Instant::now();
     }
 
     /// Checks the owner lock, and reads the server's configuration if that is due. The connection is dropped after an
@@ -104,7 +125,7 @@ impl Surveyor {
                 self.checker.checks.borrow().survey.as_ref().is_some_and(|old| old.privileges != survey.privileges);
             self.publish(&connection.session, &options, survey).await;
             (self.next_survey, self.rounds) =
-                (Instant::now() + SURVEY_EVERY - ROUND / 2, self.rounds.saturating_add(1));
+                (Instant::now() + options.check_interval(SURVEY_EVERY) - ROUND / 2, self.rounds.saturating_add(1));
             connection.options = options;
         }
         if regranted {
@@ -220,8 +241,10 @@ impl Surveyor {
             return before;
         };
         let refused_for = before.filter(|(trial, ..)| trial.refusal.is_some()).map(|(.., pause)| pause * 2);
-        let pause =
-            if refusal.is_some() { refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1) } else { ACCEPTED_FOR };
+        let pause = match refusal {
+            Some(_) => refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1),
+            None => options.check_interval(ACCEPTED_FOR),
+        };
         Some((LoginTest { account, from_secret, refusal }, Instant::now() + pause, pause))
     }
 }

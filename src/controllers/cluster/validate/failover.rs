@@ -60,3 +60,9 @@ pub(super) fn semi_sync(spec: &MysqlClusterSpec) -> Option<SemiSync> {
     let wanted = SemiSync { acks: given.acks.unwrap_or(1), zones: given.zones.unwrap_or(1) };
     (given.mode == wire::DurabilityMode::SemiSync).then_some(wanted)
 }
+
+/// Returns the factor by which background checks run less often. They would otherwise cost more CPU than the probes of
+/// the tier `Relaxed`, which is meant for large fleets.
+pub(super) fn check_factor(spec: &MysqlClusterSpec) -> Option<u32> {
+    (detection(spec).tier == Tier::Relaxed).then_some(5)
+}
