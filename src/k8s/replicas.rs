@@ -45,6 +45,9 @@ pub(crate) struct ReplicaList {
     timeout: Duration,
     /// The version of each Lease, and since when this process has seen it.
     seen: BTreeMap<String, (Option<String>, Instant)>,
+    /// Start of the current series of successful exchanges. An outage of the API server stops every renewal, so only
+    /// the time since then counts.
+    working_since: Option<Instant>,
 }
 
 impl ReplicaList {
@@ -56,22 +59,23 @@ impl ReplicaList {
         timeout: Duration,
     ) -> Self {
         let (api, prefix) = (Api::namespaced(client, namespace), format!("{lease}-replica-"));
-        Self { api, prefix, pod: pod.to_owned(), shards, timeout, seen: BTreeMap::new() }
+        Self { api, prefix, pod: pod.to_owned(), shards, timeout, seen: BTreeMap::new(), working_since: None }
     }
 
     /// Publishes `own`, and returns all live replicas by pod name. Deletes the Leases of the others.
     pub(crate) async fn exchange(&mut self, own: &Replica) -> Result<BTreeMap<String, Replica>, CallError> {
-        // After an error all timers start again, because an outage of the API server stops every renewal.
-        let before = std::mem::take(&mut self.seen);
+        let working_since = self.working_since.take().unwrap_or_else(Instant::now);
         self.publish(own).await?;
         let selector = ListParams::default().labels(&format!("{LABEL}={}", self.shards));
-        let mut replicas = BTreeMap::new();
-        for lease in call("list the operator replicas", self.api.list(&selector)).await? {
+        let leases = call("list the operator replicas", self.api.list(&selector)).await?;
+        let (before, mut replicas) = (std::mem::take(&mut self.seen), BTreeMap::new());
+        self.working_since = Some(working_since);
+        for lease in leases {
             let (name, version) = (lease.name_any(), lease.resource_version());
             let Some(pod) = name.strip_prefix(&self.prefix) else { continue };
             let unchanged = before.get(&name).filter(|(seen, _)| *seen == version);
             let since = unchanged.map_or_else(Instant::now, |(_, since)| *since);
-            if since.elapsed() > self.timeout {
+            if since.max(working_since).elapsed() > self.timeout {
                 self.delete(&name, version.clone()).await;
             } else if let Some(replica) =
                 lease.annotations().get(ANNOTATION).and_then(|it| serde_json::from_str(it).ok())
@@ -81,6 +85,11 @@ impl ReplicaList {
             self.seen.insert(name, (version, since));
         }
         Ok(replicas)
+    }
+
+    /// Checks whether this process has seen a new renewal of the replica `pod` after `time`.
+    pub(crate) fn renewed_after(&self, pod: &str, time: Instant) -> bool {
+        self.seen.get(&format!("{}{pod}", self.prefix)).is_some_and(|(_, since)| *since > time)
     }
 
     /// Removes this replica from the list, so that the others need not wait for its timeout.

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::pending,
     net::SocketAddr,
     sync::Arc,
     time::Duration,
@@ -9,7 +10,10 @@ use std::{
 
 use futures::future::join_all;
 use kube::Client;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{Settings, Sharding, controllers::Controllers};
@@ -41,6 +45,8 @@ struct Term {
     warm: bool,
     /// Whether the last round showed this replica as the shard's leader.
     leads: bool,
+    /// The first round that showed this replica as the holder of the shard's Lease.
+    acquired: Option<Instant>,
     /// Ends the term after its leadership has run out.
     end: CancellationToken,
     task: AbortOnDropHandle<()>,
@@ -72,27 +78,48 @@ impl Coordinator {
         let gone_after = Duration::from_millis(timing.lease_ms()) * 2;
         let mut list =
             ReplicaList::new(self.lease_client.clone(), lease, &settings.pod_name, self.shards.count(), gone_after);
-        let mut joint = spawn(joint.joint().run(CancellationToken::new()));
+        // A replica that cannot use the Leases of the shards must not hold the main one, which would block a single
+        // leader. That happens when a rollback removes its permissions.
+        let (listed, mut is_listed) = watch::channel(false);
+        let mut joint = spawn(async move {
+            let _listed = is_listed.wait_for(|listed| *listed).await.is_ok();
+            joint.joint().run(CancellationToken::new()).await
+        });
         tokio::select! {
             lost = &mut joint => return lost.unwrap_or(Err(Lost::Validity)),
-            () = self.balance(&mut list, &mut terms) => {}
+            () = self.balance(&mut list, &mut terms, &listed, gone_after) => return Err(Lost::Validity),
             () = self.release.cancelled() => {}
         }
         tokio::join!(join_all(terms.into_values().map(|term| term.task)), list.leave());
         Ok(Outcome::Released)
     }
 
-    async fn balance(&self, list: &mut ReplicaList, terms: &mut BTreeMap<u16, Term>) {
-        let (started, mut failing) = (Instant::now(), false);
+    /// Follows the assignment. Returns if this replica was `listed`, has not been for `gone_after`, and leads nothing.
+    async fn balance(
+        &self,
+        list: &mut ReplicaList,
+        terms: &mut BTreeMap<u16, Term>,
+        listed: &watch::Sender<bool>,
+        gone_after: Duration,
+    ) {
+        let (started, mut listed_at, mut failing) = (Instant::now(), None, false);
         loop {
             let own = self.describe(terms);
             let replicas = list.exchange(&own).await;
             match &replicas {
-                Ok(replicas) if started.elapsed() >= FIRST_ROUNDS => self.follow(replicas, terms),
+                Ok(replicas) => {
+                    listed_at = Some(Instant::now());
+                    listed.send_replace(true);
+                    self.publish_peers(replicas);
+                    if started.elapsed() >= FIRST_ROUNDS {
+                        self.follow(replicas, list, terms);
+                    }
+                }
                 Err(error) if !failing => {
                     tracing::warn!(%error, "failed to list the operator replicas; the shards stay as they are")
                 }
-                _ => {}
+                Err(_) if own.led.is_empty() && listed_at.is_some_and(|at| at.elapsed() > gone_after) => return,
+                Err(_) => {}
             }
             failing = replicas.is_err();
             sleep(ROUND.max(Duration::from_millis(self.settings.timing.retry_ms()))).await;
@@ -103,6 +130,7 @@ impl Coordinator {
     fn describe(&self, terms: &mut BTreeMap<u16, Term>) -> Replica {
         for (shard, term) in terms.iter_mut() {
             term.warm = term.warm || term.started.elapsed() >= WARM_AFTER || self.is_probed(*shard);
+            term.acquired = term.acquired.or_else(|| term.holds_lease().then(Instant::now));
             let leads = term.shared.leads() && !term.task.is_finished();
             if std::mem::replace(&mut term.leads, leads) != leads {
                 self.report(*shard, leads);
@@ -135,15 +163,22 @@ impl Coordinator {
         })
     }
 
-    /// Starts and ends terms as the assignment requires.
-    fn follow(&self, replicas: &BTreeMap<String, Replica>, terms: &mut BTreeMap<u16, Term>) {
+    fn publish_peers(&self, replicas: &BTreeMap<String, Replica>) {
         let me = self.settings.pod_name.as_str();
         self.shards.set_peers((0..self.shards.count()).map(|shard| (shard, peers(replicas, me, shard))).collect());
+    }
+
+    /// Starts and ends terms as the assignment requires.
+    fn follow(&self, replicas: &BTreeMap<String, Replica>, list: &ReplicaList, terms: &mut BTreeMap<u16, Term>) {
+        let me = self.settings.pod_name.as_str();
         let warm: Replicas = replicas.iter().map(|(name, replica)| (name.clone(), replica.warm.clone())).collect();
         let recovering: BTreeSet<_> = self.shared.registry.recovering().iter().map(|key| self.shards.of(key)).collect();
         for (shard, assignment) in shards::assign(self.shards.count(), &warm) {
             let duty = match terms.get(&shard) {
-                Some(term) if term.holds_lease() => Duty::Leader { recovering: recovering.contains(&shard) },
+                Some(term) if term.holds_lease() => Duty::Leader {
+                    recovering: recovering.contains(&shard),
+                    successor_alive: term.acquired.is_some_and(|at| list.renewed_after(assignment.leader, at)),
+                },
                 Some(_) => Duty::Standby,
                 None => Duty::None,
             };
@@ -177,8 +212,9 @@ impl Coordinator {
             }
         };
         self.shards.set_term(shard, Some(shared.leader.clone()));
-        let task = spawn(run_term(shared.clone(), self.controllers.clone(), election, end.clone()));
-        Term { shared, started: Instant::now(), warm: false, leads: false, end, task }
+        let task =
+            spawn(run_term(shared.clone(), self.controllers.clone(), election, end.clone(), self.release.clone()));
+        Term { shared, started: Instant::now(), warm: false, leads: false, acquired: None, end, task }
     }
 }
 
@@ -189,10 +225,24 @@ async fn run_term(
     controllers: Controllers,
     election: impl Future<Output = ()>,
     end: CancellationToken,
+    release: CancellationToken,
 ) {
-    let _controllers = controllers.start(&shared);
-    if end.run_until_cancelled(election).await.is_none() {
-        sleep(shared.leadership_left()).await;
+    let controllers = async {
+        let running = controllers.start(&shared);
+        release.cancelled().await;
+        drop(running);
+        pending::<()>().await;
+    };
+    let leading = async {
+        if end.run_until_cancelled(election).await.is_none() {
+            sleep(shared.leadership_left()).await;
+        }
+    };
+    // In this order, the controllers stop before the election releases the Lease.
+    tokio::select! {
+        biased;
+        () = controllers => {}
+        () = leading => {}
     }
     if let Some((shards, shard)) = shared.shards.as_ref().zip(shared.shard) {
         shards.set_term(shard, None);

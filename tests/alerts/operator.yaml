@@ -45,6 +45,21 @@ tests:
           - { labels: '{alertname="BatonNoLeader", namespace="one"}', value: 1 }
           - { labels: '{alertname="BatonTwoLeaders", namespace="two"}', value: 1 }
 
+  - name: one installation leads all its shards, and another does not
+    interval: 15s
+    input_series:
+      - { series: 'baton_build_info{job="baton",instance="a"}', values: '1x20' }
+      - { series: 'baton_shards{job="baton",namespace="one",instance="a"}', values: '8x20' }
+      - { series: 'baton_shards_led{job="baton",namespace="one",instance="a"}', values: '4x20' }
+      - { series: 'baton_shards_led{job="baton",namespace="one",instance="b"}', values: '4x20' }
+      - { series: 'baton_shards{job="baton",namespace="two",instance="c"}', values: '8x20' }
+      - { series: 'baton_shards_led{job="baton",namespace="two",instance="c"}', values: '7x20' }
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="BatonShardWithoutLeader", namespace="two"}', value: 1 }
+
   - name: an operator that is cut off from all its clusters is one alert
     interval: 15s
     input_series:

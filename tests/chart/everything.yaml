@@ -39,6 +39,14 @@ spec:
       - port: 53
         protocol: UDP
       - port: 3306
+    # The other replicas of the operator.
+    - ports:
+        - port: health
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: baton
+              app.kubernetes.io/instance: baton
     # The instance managers.
     - ports:
         - port: 33070
@@ -581,6 +589,10 @@ rules:
     resources: [leases]
     resourceNames: ["baton"]
     verbs: [get, list, watch, update]
+  # The Leases of the shards and of the replicas. The names of the latter contain those of the pods.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, update, patch, delete]
   # The ConfigMap that pauses all clusters. RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [configmaps]
@@ -839,6 +851,12 @@ spec:
               value: "baton"
             - name: BATON_LEASE_TIER
               value: "Fast"
+            - name: BATON_SHARDS
+              value: "8"
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
             - name: BATON_LOG_LEVEL
               value: "info"
             - name: BATON_LOG_FORMAT

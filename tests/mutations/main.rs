@@ -92,6 +92,7 @@ const CASES: &[Case] = &[
     ),
     (Rule::TakenBackFirst, "failed_steps::rollback_is_persisted_first", failed_steps::rollback_is_persisted_first),
     (Rule::CurrentTest, "temporary::earlier_source_test_is_no_evidence", temporary::earlier_source_test_is_no_evidence),
+    (Rule::NoTestWithAcks, "temporary::semi_sync_replica_makes_no_test", temporary::semi_sync_replica_makes_no_test),
     (Rule::SyncFirst, "temporary::syncing_is_restored_before_writes", temporary::syncing_is_restored_before_writes),
     (
         Rule::CrashSafeDefer,

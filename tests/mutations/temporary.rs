@@ -4,7 +4,7 @@ use std::ops::ControlFlow::Break;
 
 use baton::{
     core::{
-        diagnose::analysis::{Analysis, analyse},
+        diagnose::analysis::{Analysis, analyse, source_tests},
         failover::recovery::{
             Cause,
             machine::{Effect, Machine},
@@ -25,6 +25,7 @@ use super::drive::drive;
 /// Checks that a test which still hangs from an earlier outage does not cause a failover.
 pub fn earlier_source_test_is_no_evidence() -> bool {
     let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.server("r1").hears = false;
     cluster.server("r1").observation.channels[0].heartbeat_interval_ms = Some(30_000);
     cluster.look();
     cluster.server("r1").observation.setup.source_test =
@@ -37,6 +38,22 @@ pub fn earlier_source_test_is_no_evidence() -> bool {
         }
     }
     !analyse(&cluster.snapshot, &policy()).iter().any(Analysis::calls_for_failover)
+}
+
+/// Checks that a replica which sends ACKs gets no source test, although its heartbeats are too rare.
+pub fn semi_sync_replica_makes_no_test() -> bool {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.semi_sync(1);
+    cluster.server("r1").hears = false;
+    let seen = &mut cluster.server("r1").observation;
+    (seen.setup.tests_source, seen.channels[0].heartbeat_interval_ms) = (true, Some(30_000));
+    cluster.look();
+    cluster.fail("p", FailureKind::Silent);
+    for ms in [500, 50] {
+        cluster.advance(ms);
+        cluster.look();
+    }
+    source_tests(&cluster.snapshot, &policy(), &analyse(&cluster.snapshot, &policy())).is_empty()
 }
 
 /// Checks that a server on which an earlier executor deferred syncing is not made writable in that state.

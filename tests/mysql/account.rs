@@ -29,7 +29,7 @@ use super::{
     setup::{account, options},
 };
 
-async fn discovered_account(server: &Server) -> Option<(String, String)> {
+pub(crate) async fn discovered_account(server: &Server) -> Option<(String, String)> {
     let mut session =
         Session::connect(server.addr(), &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
     let found = read(&mut session, 5000).await.unwrap();

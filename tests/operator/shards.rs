@@ -122,7 +122,7 @@ async fn replicas_take_over_from_a_single_leader_and_share_the_clusters() {
     let server = topology.servers[1].addr();
     let spec = json!({"servers": [{"host": server.host(), "port": server.port()}]});
     fixture.kubernetes.apply_cluster(&copy, &[], "accounts", &spec).await.unwrap();
-    fixture.condition(&copy, "FailoverReady", "False", "OtherOwner").await;
+    fixture.condition(&copy, "Stalled", "True", "DuplicateServer").await;
 
     let leader = group.leader().unwrap().clone();
     drop(group.replicas.remove(&leader));

@@ -20,6 +20,19 @@ groups:
       description: Check the Kubernetes API server and the operator's Lease.
       runbook_url: docs/alerts.md#batonnoleader
       summary: "Baton: No operator replica is the leader, so a failed primary will not be replaced."
+  - alert: BatonShardWithoutLeader
+    expr: >-
+      sum by (job, namespace) (baton_shards_led) < max by (job, namespace)
+      (baton_shards)
+    for: 2m
+    labels:
+      severity: critical
+    annotations:
+      description: >-
+        Check the Kubernetes API server and the operator's Leases. All replicas need
+        the same number of shards.
+      runbook_url: docs/alerts.md#batonshardwithoutleader
+      summary: "Baton: A shard has no leader, so a failed primary in it will not be replaced."
   - alert: BatonTwoLeaders
     expr: sum by (job, namespace) (baton_leader) > 1
     for: 1m
@@ -830,6 +843,17 @@ groups:
       description: Read the FailoverReady condition to see what blocks a failover.
       runbook_url: docs/alerts.md#batonnotfailoverready
       summary: "{{ $labels.cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
+  - alert: BatonSlowFailover
+    expr: max by (cluster) (baton_cluster_expected_failover_seconds) > 30
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      description: >-
+        Reduce the write load, or let the replicas apply faster, for example with more
+        replica_parallel_workers.
+      runbook_url: docs/alerts.md#batonslowfailover
+      summary: "{{ $labels.cluster }}: A failover would take more than 30 seconds, because the replicas have a backlog to apply."
   - alert: BatonReplicaLag
     expr: max by (cluster) (baton_cluster_replica_lag_seconds) > 600
     for: 10m

@@ -48,6 +48,7 @@ rules! {
     OneHears, "Deciding 2, 3", "core::diagnose::analysis::unresponsive", "The primary is not declared dead while any replica still receives its events or heartbeats, or may still receive them.";
     LostByItself, "Deciding 2", "core::diagnose::analysis::unresponsive", "The primary is declared dead only if at least one replica lost its connection to it. A receiver that was stopped on purpose is no evidence.";
     CurrentTest, "Deciding 2", "core::diagnose::analysis::source_test", "A source test is evidence only if it began after the primary stopped responding, and after the replica's own last outage.";
+    NoTestWithAcks, "Deciding 2", "core::diagnose::analysis::source_test", "No source test runs in a cluster with semi-sync replicas, because its end would stop their ACKs.";
     LooksTwice, "Deciding 1", "core::diagnose::analysis::liveness", "One failed probe does not confirm that a server has failed. At least two must fail.";
     Isolation, "Deciding 4", "core::diagnose::analysis::liveness", "If more than half of the servers, and at least two, stop responding at once, the operator suspects its own network and does not fail over.";
     GapVoids, "Deciding 5", "engine::cluster", "After the operator process was paused, it confirms a failure only with new probe results.";

@@ -56,6 +56,9 @@ pub enum Duty {
     Leader {
         /// Whether a recovery is running in the shard.
         recovering: bool,
+        /// Whether the assigned leader has shown itself since this replica took the Lease. A dead replica stays in the
+        /// list for longer than its Lease lasts.
+        successor_alive: bool,
     },
 }
 
@@ -67,7 +70,7 @@ impl Assignment<'_> {
         let warm = |name: &str| replicas.get(name).is_some_and(|shards| shards.contains(&shard));
         match duty {
             _ if self.leader == me => true,
-            Duty::Leader { recovering } => recovering || !warm(self.leader),
+            Duty::Leader { recovering, successor_alive } => recovering || !successor_alive || !warm(self.leader),
             _ if self.standby == Some(me) => true,
             Duty::Standby => !(warm(self.leader) && self.standby.is_none_or(warm)),
             Duty::None => false,
@@ -164,7 +167,8 @@ mod tests {
         let keeps = |me, duty, warm: &[&str]| {
             assignment.keeps(7, me, duty, &warm.iter().map(|name| ((*name).to_owned(), [7].into())).collect())
         };
-        let (idle, recovering) = (Duty::Leader { recovering: false }, Duty::Leader { recovering: true });
+        let [idle, recovering] = [false, true].map(|recovering| Duty::Leader { recovering, successor_alive: true });
+        assert!(keeps("b", Duty::Leader { recovering: false, successor_alive: false }, &["a", "b"]));
         assert!(keeps("a", Duty::None, &[]) && keeps("b", Duty::None, &[]) && !keeps("c", Duty::None, &[]));
         assert!(keeps("a", idle, &["a", "b"]) && keeps("b", idle, &["b"]) && !keeps("b", idle, &["a"]));
         assert!(keeps("c", recovering, &["a", "b"]));

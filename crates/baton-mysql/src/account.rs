@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{
     canary::query_number, dialect::change, error::SessionError, options::Account, rows::Named, session::Session,
 };
+use baton_core::model::observation::SourceTest;
 
 /// The known replication account of one server.
 #[derive(Debug, Clone, Default)]
@@ -52,7 +53,10 @@ pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Accoun
         Err(error) if error.lacks_privilege() => return Ok(None),
         result => result?,
     };
-    let [row] = rows.first().map(Vec::as_slice).unwrap_or_default() else { return Ok(None) };
+    let is_test = |user: String| user.starts_with(SourceTest::USER_PREFIX);
+    let rows: Vec<_> =
+        rows.iter().flatten().filter(|row| !Named(row).text(&["User_name"]).is_some_and(is_test)).collect();
+    let [row] = rows[..] else { return Ok(None) };
     let text = |name| Named(row).text(&[name]);
     let user = text("User_name").filter(|user| !user.is_empty());
     Ok(user.zip(text("User_password")).map(|(user, password)| Account { user, password: password.into() }))

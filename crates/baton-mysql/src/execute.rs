@@ -336,7 +336,7 @@ fn names_channels_first(action: &Action) -> bool {
     matches!(
         action,
         StopReceiver | StartReceiver | RestartReceiver | StartApplier | StartReplication | Acknowledge { .. }
-    )
+    ) || matches!(action, Action::SemiSyncReplica { on: true })
 }
 
 /// Returns whether the action must run in the session that holds the promotion lock.

@@ -55,12 +55,15 @@ struct Cached {
     is_poll: bool,
 }
 
+/// Responses by statement.
+type Responses = HashMap<Vec<u8>, Arc<Cached>>;
+
 #[derive(Debug)]
 struct StandIns {
     args: Args,
     uuids: Vec<String>,
-    /// Responses by the last byte of the server's address and the statement.
-    cache: Mutex<HashMap<u8, HashMap<Vec<u8>, Arc<Cached>>>>,
+    /// Responses by the last byte of the server's address.
+    cache: Mutex<HashMap<u8, Responses>>,
     polls: AtomicU64,
 }
 

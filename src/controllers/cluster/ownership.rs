@@ -7,6 +7,8 @@
 //! operator replica computes the same result from its own probes.
 
 mod footprint;
+mod shards;
+mod stated;
 #[cfg(test)]
 mod tests;
 
@@ -21,11 +23,11 @@ use kube::ResourceExt;
 use tokio::{sync::watch, time::Instant};
 
 pub use self::footprint::Footprint;
-use self::footprint::{Evidence, Identity};
-use super::{
-    claims::DUPLICATE_SERVER,
-    status::{Problem, probed_servers},
+use self::{
+    footprint::{Evidence, Identity},
+    stated::Stated,
 };
+use super::{claims::DUPLICATE_SERVER, status::Problem};
 use crate::{
     api::MysqlCluster,
     core::model::id::{ClusterKey, ServerAddr},
@@ -96,6 +98,8 @@ struct Registry {
     /// The `MysqlCluster` objects that have a server with each identity, so that one need not be compared with all
     /// others.
     by_identity: BTreeMap<Identity, BTreeSet<ClusterKey>>,
+    /// The `MysqlCluster` objects whose status names each address as the primary.
+    by_primary: BTreeMap<ServerAddr, BTreeSet<ClusterKey>>,
     /// Incremented by every change that can affect an ownership decision.
     version: u64,
 }
@@ -112,6 +116,10 @@ struct Entry {
     /// The registry version at which the object first reached each of its servers. It is 0 for a server that the object
     /// owned before this process started.
     reached_at: BTreeMap<Identity, u64>,
+    /// What the latest status says about ownership.
+    stated: Stated,
+    /// Only other operator replicas probe the cluster.
+    remote: bool,
 }
 
 #[derive(Debug)]
@@ -137,8 +145,9 @@ struct Rank {
 
 impl Default for Entry {
     fn default() -> Self {
-        let ownership = watch::Sender::new(Ownership::Pending);
-        Self { object: None, observed: None, ownership, decided_at: 0, reached_at: BTreeMap::new() }
+        let (ownership, reached_at, stated) =
+            (watch::Sender::new(Ownership::Pending), BTreeMap::new(), Stated::default());
+        Self { object: None, observed: None, ownership, decided_at: 0, reached_at, stated, remote: false }
     }
 }
 
@@ -207,20 +216,12 @@ impl Owners {
             uid: cluster.uid().unwrap_or_default(),
         };
         let mut registry = self.lock();
+        registry.state(key, status.map(Stated::of).unwrap_or_default());
         let entry = registry.entries.entry(key.clone()).or_default();
         match entry.object.as_mut().filter(|object| object.rank.uid == rank.uid) {
             Some(object) if object.rank == rank => return,
             Some(object) => object.rank = rank,
-            None => {
-                let had_conflict =
-                    status.is_some_and(|status| status.conditions.iter().any(|it| it.reason == DUPLICATE_SERVER));
-                let ownership = if rank.no_primary || had_conflict { Ownership::Pending } else { Ownership::Owner };
-                let owned = status.filter(|_| ownership == Ownership::Owner);
-                let recorded = owned.map(probed_servers).unwrap_or_default();
-                entry.object = Some(Object { rank, registered: Instant::now(), had_conflict, recorded });
-                registry.store(key, None);
-                registry.set(key, ownership);
-            }
+            None => registry.begin(key, rank),
         }
         registry.version += 1;
     }
@@ -230,6 +231,7 @@ impl Owners {
         let mut registry = self.lock();
         registry.set(key, Ownership::Pending);
         registry.store(key, None);
+        registry.state(key, Stated::default());
         if let Some(entry) = registry.entries.get_mut(key) {
             entry.object = None;
         }
@@ -253,6 +255,16 @@ impl Owners {
 }
 
 impl Registry {
+    /// Sets the ownership of a cluster that this process has not probed yet, from its status.
+    fn begin(&mut self, key: &ClusterKey, rank: Rank) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        let Stated { conflict: had_conflict, servers: recorded, .. } = entry.stated.clone();
+        let ownership = if rank.no_primary || had_conflict { Ownership::Pending } else { Ownership::Owner };
+        entry.object = Some(Object { rank, registered: Instant::now(), had_conflict, recorded });
+        self.store(key, None);
+        self.set(key, ownership);
+    }
+
     fn store(&mut self, key: &ClusterKey, observed: Option<&Observed>) {
         let Some(entry) = self.entries.get_mut(key).filter(|entry| entry.object.is_some()) else { return };
         if entry.observed.as_ref() == observed {
@@ -309,7 +321,7 @@ impl Registry {
             return;
         }
         let conflict = self.neighbors(key).into_iter().find_map(|owner| self.conflict(key, owner));
-        match conflict {
+        match conflict.or_else(|| self.remote_conflict(key)) {
             Some(conflict) => self.set(key, Ownership::Conflict(conflict)),
             None => {
                 let ownership = self.uncontested(key);

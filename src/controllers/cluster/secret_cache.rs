@@ -3,14 +3,18 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
 };
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::dereference::Secrets;
 use crate::{api::MysqlClusterSpec, k8s::secrets::SecretError};
+
+/// Longest wait for the read of another cluster. Failed reads are not shared, so slow ones would add up.
+const SHARED_WAIT: Duration = Duration::from_millis(500);
 
 /// A namespace, and the names of the Secrets for the credentials, the CA and the client certificate.
 type Names = (String, String, Option<String>, Option<String>);
@@ -40,7 +44,9 @@ impl SecretCache {
             tls.client_secret_name.clone(),
         );
         let entry = self.entry(names);
-        let mut latest = entry.lock().await;
+        let Ok(mut latest) = timeout(SHARED_WAIT, entry.lock()).await else {
+            return (Instant::now(), Secrets::read(api, spec).await);
+        };
         if let Some((at, secrets)) = latest.as_ref().filter(|(at, _)| *at > not_before) {
             return (*at, Ok(secrets.clone()));
         }

@@ -247,11 +247,12 @@ async fn run_term(
     match (term, &process.shards) {
         (Some(shared), None) => Box::pin(supervisor::run(shared, key, resources)).await,
         (Some(shared), Some(_)) => {
+            shared.owners.resume(&key);
             report_validity(&shared, &key, resources.borrow().refusal.as_ref());
             Box::pin(supervisor::run(shared, key, resources)).await;
         }
         (None, Some(shards)) => {
-            process.owners.withdraw(&key);
+            process.owners.leave(&key);
             let forget = async {
                 // The aborted tasks of the last term can still set a metric for a moment.
                 tokio::time::sleep(METRICS_LINGER).await;

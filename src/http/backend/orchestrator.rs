@@ -120,14 +120,16 @@ impl ApiBackend {
     /// query.
     fn missing(&self, responded: &[Cluster]) -> Option<ClusterKey> {
         let known = self.known.borrow();
-        let mut missing = known.keys().filter(|key| responded.binary_search_by(|one| one.key.cmp(key)).is_err());
-        // Only the replicas that probe a cluster know of its ownership conflict. The others read that from its status.
-        let lost_conflict = |key: &ClusterKey| {
-            let has_status = |object: &&Arc<MysqlCluster>| object.status.is_some();
-            self.registry.handle(key).is_some_and(|handle| handle.is_remote())
-                && known.get(key).filter(has_status).and_then(|object| is_managed(object)) == Some(false)
-        };
-        missing.find(|key| self.registry.refused(key).is_none() && !lost_conflict(key)).cloned()
+        let mut missing = known.iter().filter(|(key, _)| responded.binary_search_by(|one| one.key.cmp(key)).is_err());
+        missing.find(|(key, object)| !self.is_rejected(key, Some(object))).map(|(key, _)| key.clone())
+    }
+
+    /// Checks whether the operator has rejected a cluster. Only the replicas that probe a cluster know of its ownership
+    /// conflict. The others read that from the status of its `object`.
+    fn is_rejected(&self, key: &ClusterKey, object: Option<&Arc<MysqlCluster>>) -> bool {
+        let remote = || self.registry.handle(key).is_some_and(|handle| handle.is_remote());
+        let unmanaged = object.is_some_and(|object| object.status.is_some() && is_managed(object) == Some(false));
+        self.registry.refused(key).is_some() || unmanaged && remote()
     }
 
     /// Like [`Clusters::node`], with the leader of one cluster's shard.

@@ -20,9 +20,17 @@ pub(super) fn panels() -> Vec<Panel> {
             "Versions",
             "Operator replicas by version.",
             Kind::Number,
-            (12, 4),
+            (6, 4),
             "count by (version) (baton_build_info)",
             "{{version}}",
+        ),
+        panel(
+            "Shards without a leader",
+            "Should be 0.",
+            Kind::Number,
+            (6, 4),
+            "max(baton_shards) - sum(baton_shards_led)",
+            "",
         ),
         panel("Leader", "Replica that holds the Lease.", Kind::Timeline, (24, 5), "baton_leader", "{{instance}}"),
         lines(

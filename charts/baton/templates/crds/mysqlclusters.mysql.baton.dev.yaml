@@ -2361,6 +2361,13 @@ spec:
                   earlier primaries.
                 format: int64
                 type: integer
+              expectedFailoverSeconds:
+                description: |-
+                  Expected time from the start of a failover to a writable server, in seconds. It is estimated from the
+                  transactions that the replicas have yet to apply and from their apply rates, and is 1 without such a backlog. It
+                  is updated when it has doubled or halved, and is absent if no server would be promoted.
+                format: int64
+                type: integer
               instances:
                 description: The servers that Baton runs (spec.instances).
                 items:

@@ -74,6 +74,8 @@ impl Scenario {
         let servers = aim.as_ref().map_or_else(|| random.pick(&[3, 3, 3, 4, 4, 5]), |aim| aim.servers);
         let operators = random.pick(&[2, 2, 2, 3]);
         let wait_count = random.pick(&[0, 1, 1, 1, 2]).min(u32::try_from(servers).unwrap() - 2);
+        // Source tests run only without semi-sync.
+        let wait_count = if seed >= UNTUNED_FROM && !seed.is_multiple_of(3) { 0 } else { wait_count };
         let wait_count = aim.as_ref().map_or(wait_count, |aim| aim.wait_count);
         let tier = random.pick(&[Tier::Fast, Tier::Fast, Tier::Standard]);
         let detection = Detection::of(tier, None, false);
@@ -114,7 +116,7 @@ impl Scenario {
             _ => Rebuilds::default(),
         };
         if seed >= UNTUNED_FROM {
-            fleet.untune(&mut Random::new(seed.rotate_left(1)));
+            fleet.untune(&mut Random::new(seed.rotate_left(1)), &mut plan);
         }
         let mut state = State::new(fleet, Api::new(addr(0)), operators, Faults::planned(plan), random, log);
         (state.changes, state.long_outage, state.rebuilds) = (changes, long_outage, rebuilds);

@@ -6,8 +6,10 @@ use baton_core::model::{
 };
 
 use super::{
+    faults::{Direction, Fault, Kind, Target, When},
     fleet::Fleet,
     random::Random,
+    scenario::{WARM_MS, time},
     server::{Power, index_of},
 };
 
@@ -21,13 +23,25 @@ pub enum Temporary {
 }
 
 impl Fleet {
-    pub fn untune(&mut self, random: &mut Random) {
-        (self.untuned, self.heartbeat_ms) = (true, random.pick(&[1000, 30_000]));
+    pub fn untune(&mut self, random: &mut Random, plan: &mut Vec<Fault>) {
+        (self.untuned, self.heartbeat_ms) = (true, random.pick(&[1000, 30_000, 30_000, 30_000]));
+        plan.retain(|fault| !matches!(fault.kind, Kind::SwitchOver(_)) || random.chance(20));
+        if random.chance(50) {
+            let lag = |index| Kind::Lag(Target::Replica(index), 3000);
+            plan.extend((0..4).map(|index| Fault { when: When::At(WARM_MS), kind: lag(index), for_ms: 4000 }));
+        }
+        let (target, way) = (Target::Primary, Direction::Both);
+        let unseen = Kind::CutFromOperators { target, way, leader_alone: false };
+        let kind = random.pick(&[Kind::Freeze(target), Kind::Isolate(target), Kind::Kill(target), unseen]);
+        plan.push(Fault { when: When::At(WARM_MS + 1000 + random.below(1000)), kind, for_ms: time(random) + 2000 });
     }
 
     pub fn change_temporarily(&mut self, index: usize, change: &Temporary) {
         let server = &mut self.servers[index];
         match change {
+            Temporary::StartTest(_) if server.replica_side => {
+                self.fail(|| format!("I6: a source test would stop the ACKs of server {index}"));
+            }
             Temporary::StartTest(source) => {
                 let source = Some(source.clone());
                 server.source_test = Some(SourceTest { source, receiver: Receiver::Connecting, error: None });

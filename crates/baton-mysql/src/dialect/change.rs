@@ -354,10 +354,10 @@ pub(crate) fn configure(
 ///
 /// With the source's public key the login can be completed. An aborted one would count toward `max_connect_errors`.
 pub(crate) fn start_source_test(version: Version, source: &ServerAddr, token: u64) -> String {
-    let (verb, prefix) = change(version, SourceTest::CHANNEL);
+    let ((verb, prefix), user) = (change(version, SourceTest::CHANNEL), SourceTest::USER_PREFIX);
     let (host, port, channel) = (quote(source.host()), source.port(), for_channel(version, SourceTest::CHANNEL));
     format!(
-        "{verb} {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = 'baton_test_{token:016x}', \
+        "{verb} {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = '{user}{token:016x}', \
          {prefix}_PASSWORD = '{token:x}', {prefix}_AUTO_POSITION = 1, GET_{prefix}_PUBLIC_KEY = 1, \
          {prefix}_RETRY_COUNT = 1, {prefix}_CONNECT_RETRY = 1{channel}; START {} IO_THREAD{channel}",
         replica(version)

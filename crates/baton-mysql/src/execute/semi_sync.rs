@@ -40,6 +40,10 @@ impl ActionContext<'_> {
     }
 
     pub(super) async fn semi_sync_replica(&mut self, on: bool) -> Result<(), Failed> {
+        // A source test that ended later would stop the ACKs (M12).
+        if on && self.own_channels.is_some() {
+            self.remove_source_test().await?;
+        }
         match self.detect_semi_sync_naming().await? {
             Some(naming) => {
                 self.execute("SET GLOBAL rpl_semi_sync_replica_enabled", &semi_sync::replica(naming, on)).await

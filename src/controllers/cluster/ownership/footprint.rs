@@ -18,7 +18,7 @@ use crate::core::model::{
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     /// `server_uuid`, or `server-id:N` on MariaDB.
-    uuid: String,
+    pub(super) uuid: String,
     server_id: u32,
     hostname: String,
 }

@@ -231,3 +231,37 @@ fn older_object_with_a_recorded_conflict_waits_for_the_owner_after_a_restart() {
     register(&owners, "b/young", 2, &working());
     assert_eq!(report(&owners, "a/old", &topology("10.0.0.2")), "Pending");
 }
+
+/// The status of an owner whose primary `p` is in this state.
+fn owning(state: &str) -> Value {
+    let primary = addr("p").to_string();
+    json!({"primary": primary, "servers": [{"address": primary, "role": "Primary", "state": state, "version": "8.4.0"}]})
+}
+
+#[test]
+fn older_object_in_another_shard_owns_the_servers_that_its_status_names() {
+    let (owners, servers) = (owners(), topology("10.0.0.2"));
+    owners.leave(&key("old"));
+    register(&owners, "old", 1, &owning("Unreachable"));
+    assert_eq!(report(&owners, "young", &servers), "Owner", "the address may have been reused");
+    register(&owners, "old", 1, &owning("Answering"));
+    assert_eq!(report(&owners, "young", &servers), "owned by old");
+    register(&owners, "old", 1, &owning("Unreachable"));
+    assert_eq!(report(&owners, "young", &servers), "owned by old", "the conflict outlasts a failover");
+    owners.remove(&key("old"));
+    assert_eq!(report(&owners, "young", &servers), "Owner");
+}
+
+#[test]
+fn ownership_follows_the_latest_status_when_a_shard_returns() {
+    let owners = owners();
+    for name in ["old", "young"] {
+        owners.leave(&key(name));
+    }
+    register(&owners, "old", 1, &owning("Answering"));
+    for name in ["old", "young"] {
+        owners.resume(&key(name));
+    }
+    assert_eq!(state(&owners, "old"), "Owner");
+    assert_eq!(report(&owners, "young", &topology("10.0.0.2")), "Pending", "it waits for the probes of the older one");
+}

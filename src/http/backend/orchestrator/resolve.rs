@@ -23,7 +23,7 @@ impl ApiBackend {
     pub(super) async fn named(&self, name: &str) -> Result<Vec<Cluster>, String> {
         let Some((by, keys)) = self.matching(name) else { return Ok(Clusters::all(self).await) };
         let (unserved, managed): (Vec<_>, Vec<_>) =
-            keys.into_iter().partition(|key| self.registry.refused(key).is_some());
+            keys.into_iter().partition(|key| self.is_rejected(key, self.known.borrow().get(key)));
         if let Some(key) =
             unserved.iter().find(|key| managed.is_empty() || !self.is_overridden(key, by, name, &managed))
         {

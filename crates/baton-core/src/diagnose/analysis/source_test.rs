@@ -5,7 +5,7 @@
 
 use super::{
     Analysis, Code,
-    witness::{Suspect, Verdict},
+    witness::{HEARTBEAT_MS_MAX, Suspect, Verdict},
 };
 use crate::{
     model::{
@@ -27,6 +27,9 @@ const QUIET_MS: u64 = 30;
 #[must_use]
 pub fn source_tests(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
     let Some((primary, since)) = undecided_primary(snapshot, policy, analyses) else { return Vec::new() };
+    if uses_semi_sync(snapshot, policy) && holds(Rule::NoTestWithAcks) {
+        return Vec::new();
+    }
     let replicas = snapshot.replicas_of(primary);
     let in_contact = |state: &ServerState, channel: &Channel| {
         state.hearing.get(&channel.name).is_some_and(|contact| contact.heard_after >= Some(since))
@@ -38,7 +41,7 @@ pub fn source_tests(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis])
         if in_contact(state, channel) {
             return Vec::new();
         }
-        let due = policy.exclusion_reason(addr).is_none() && needs_test(seen, channel, since, &policy.detection);
+        let due = policy.exclusion_reason(addr).is_none() && needs_test(seen, channel, since);
         tests.extend(channel.source.clone().filter(|_| due).map(|source| PlannedAction {
             server: addr.clone(),
             action: Action::StartSourceTest { source },
@@ -63,10 +66,14 @@ fn undecided_primary<'a>(
     Some((primary, analyses.iter().find(undecided).filter(|_| silent)?.since?))
 }
 
-fn needs_test(seen: &Observation, channel: &Channel, since: Mono, detection: &Detection) -> bool {
-    // Two probe timeouts confirm the failure. Heartbeats that are overdue by then need no test.
-    let frequent =
-        |interval_ms| interval_ms > 0 && detection.silence_ms(interval_ms) <= detection.answer_ms.saturating_mul(2);
+/// Checks whether a server sends ACKs, or may have to. The end of a test would turn that off (M12).
+fn uses_semi_sync(snapshot: &Snapshot, policy: &Policy) -> bool {
+    let mut probes = snapshot.servers.values().filter_map(|state| state.last.as_ref());
+    policy.semi_sync.is_some() || probes.any(|seen| seen.semi_sync.acknowledges())
+}
+
+fn needs_test(seen: &Observation, channel: &Channel, since: Mono) -> bool {
+    let frequent = |interval_ms| (1..=HEARTBEAT_MS_MAX).contains(&interval_ms);
     seen.setup.tests_source
         && seen.setup.source_test.is_none()
         && channel.receiver == Receiver::Running
@@ -103,7 +110,10 @@ mod tests {
     use super::*;
     use crate::{
         diagnose::analysis::{analyse, receivers_to_restart},
-        model::observation::{SourceTest, ThreadError},
+        model::{
+            observation::{SourceTest, ThreadError},
+            policy::SemiSync,
+        },
         testing::snapshot::{Cluster, addr, policy},
     };
 
@@ -111,6 +121,7 @@ mod tests {
     fn silent_primary() -> Cluster {
         let mut cluster = Cluster::primary_and_replicas(2);
         for name in ["r1", "r2"] {
+            cluster.server(name).hears = false;
             let seen = &mut cluster.server(name).observation;
             (seen.setup.tests_source, seen.channels[0].heartbeat_interval_ms) = (true, Some(30_000));
         }
@@ -182,11 +193,13 @@ mod tests {
         };
         assert_eq!(after(|cluster, _| cluster.server("r2").observation.channels[0].heartbeats += 1), []);
         assert_eq!(after(|_, policy| policy.failover.mode = Mode::DetectOnly), []);
+        assert_eq!(after(|cluster, _| cluster.server("r2").observation.semi_sync.replica_active = true), []);
+        assert_eq!(after(|_, policy| policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 })), []);
         assert_eq!(after(|_, policy| assert!(policy.maintenance.insert(addr("p")))), []);
         assert_eq!(after(|_, policy| assert!(policy.maintenance.insert(addr("r1")))), [addr("r2")]);
         assert_eq!(after(|cluster, _| cluster.server("r1").observation.setup.tests_source = false), [addr("r2")]);
         let frequent = |cluster: &mut Cluster, _: &mut Policy| {
-            cluster.server("r1").observation.channels[0].heartbeat_interval_ms = Some(100);
+            cluster.server("r1").observation.channels[0].heartbeat_interval_ms = Some(10_000);
         };
         assert_eq!(after(frequent), [addr("r2")]);
     }

@@ -8,6 +8,8 @@ use super::Observation;
 const WINDOW_MS: u64 = 10_000;
 /// Shortest measurement that is used, in milliseconds.
 const MEASURED_MS: u64 = 500;
+/// Fewest transactions whose rate is kept for the next backlog. One long statement says nothing about later ones.
+const KEPT_MIN: u64 = 20;
 /// The rate that is assumed until one is measured: one transaction per millisecond.
 const ASSUMED: ApplyRate = ApplyRate { transactions: 1, ms: 1 };
 
@@ -25,7 +27,7 @@ impl ApplyRate {
     pub fn after(last: Option<&Observation>, now: &Observation) -> Self {
         let Some(last) = last.filter(|last| last.identity.uuid == now.identity.uuid) else { return Self::default() };
         if !is_busy(last) || !is_busy(now) {
-            return last.apply_rate;
+            return Some(last.apply_rate).filter(|rate| rate.transactions >= KEPT_MIN).unwrap_or_default();
         }
         let applied = now.executed.count().saturating_sub(last.executed.count());
         let mut rate = Self {
@@ -91,6 +93,11 @@ mod tests {
     #[test]
     fn rate_is_kept_for_the_next_backlog() {
         assert_eq!(apply_ms(&[(100, 300), (200, 300), (300, 300), (300, 300), (300, 1300)]), 10_000);
+    }
+
+    #[test]
+    fn one_long_statement_does_not_set_the_rate() {
+        assert_eq!(apply_ms(&[(100, 101), (100, 101), (100, 101), (101, 101), (101, 103)]), 2);
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub struct SourceTest {
 impl SourceTest {
     /// Name of the temporary channel.
     pub const CHANNEL: &str = "baton_source_test";
+    /// Start of the user name with which a test logs in.
+    pub const USER_PREFIX: &str = "baton_test_";
 
     /// Returns whether the source responded, which proves that it runs and that the replica reaches it.
     #[must_use]
