@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: dev/bench.sh [--only NAME,...] [--runs N] [--baseline PROGRAM]
+# Usage: dev/bench.sh [--only NAME,...] [--runs N] [--servers N] [--baseline PROGRAM]
 # Runs the benchmark of docs/performance.md. ORCHESTRATOR can name an orchestrator binary to compare with.
 set -euo pipefail
 cd "$(dirname "$0")/.."

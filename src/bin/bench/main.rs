@@ -44,8 +44,8 @@ struct Settings {
     /// Number of failovers per case. The table shows their median.
     #[arg(long, default_value_t = 3)]
     runs: u32,
-    /// Number of stand-in servers in the case `shards`.
-    #[arg(long, default_value_t = 10_000)]
+    /// Number of stand-in servers in the case `shards`. Each 1,000 need about one core.
+    #[arg(long, default_value_t = 1000)]
     servers: u16,
     /// The operator.
     #[arg(long, default_value = "target/release/baton")]

@@ -8,7 +8,6 @@ use super::{
     Settings,
     fleet::Fleet,
     manager::{self, Manager},
-    sharding,
     table::{Table, Values},
     usage,
 };
@@ -23,7 +22,7 @@ pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::R
     let (fleet, folder) = (Fleet::start(CLUSTERS).await?, Folder::new()?);
     let kubernetes = Kubernetes::prepare(Path::new("crds"), NAME).await?;
     fleet.apply(&kubernetes).await?;
-    let [mut cpu, mut memory, mut polls] = [(); 3].map(|()| Values::new());
+    let [mut cpu, mut memory, mut polls, mut cost] = [(); 4].map(|()| Values::new());
     for manager in settings.managers() {
         let process = match &manager {
             Manager::Baton(program) | Manager::Baseline(program) => {
@@ -35,15 +34,15 @@ pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::R
         tokio::time::sleep(SETTLE).await;
         eprintln!("{NAME} with {}: measuring process {}", manager.name(), process.pid());
         let (before, used) = (fleet.polls(), usage::measure(process.pid(), MEASURED).await?);
-        polls.insert(manager.name(), (fleet.polls() - before) / MEASURED.as_secs_f64());
+        let rate = (fleet.polls() - before) / MEASURED.as_secs_f64();
+        polls.insert(manager.name(), rate);
+        cost.insert(manager.name(), used.cpu / 100.0 / rate * 1e6);
         cpu.insert(manager.name(), used.cpu);
         memory.insert(manager.name(), used.memory_kib / 1024.0);
     }
     table.add("1,000 servers, share of a core".to_owned(), "%", cpu);
     table.add("1,000 servers, resident memory".to_owned(), "MiB", memory);
     table.add("1,000 servers, status queries achieved".to_owned(), "per s", polls);
-    let used = sharding::busiest(&sharding::start(&settings.operator, NAME, 4)?).await?;
-    let label = "1,000 servers on 4 replicas, share of a core of the busiest".to_owned();
-    table.add(label, "%", Values::from([("Baton", used.cpu)]));
+    table.add("1,000 servers, CPU time per status query".to_owned(), "µs", cost);
     Ok(())
 }

@@ -39,24 +39,23 @@ pub(crate) const KILL: Scenario = Scenario {
     fast: false,
     tuned_service: false,
     like: Some("kill"),
-    baseline: true,
+    baseline: false,
 };
-const FREEZE: Scenario =
-    Scenario { name: "freeze", label: "Primary frozen", fault: Fault::Stop, like: Some("freeze"), ..KILL };
+const FREEZE: Scenario = Scenario {
+    name: "freeze",
+    label: "Primary frozen",
+    fault: Fault::Stop,
+    like: Some("freeze"),
+    baseline: true,
+    ..KILL
+};
 const CUT: Scenario = Scenario { name: "cut", label: "Primary cut off", fault: Fault::Cut, like: Some("cut"), ..KILL };
-const TUNED: Scenario = Scenario { fast: true, tuned_service: true, baseline: false, ..KILL };
+const TUNED: Scenario = Scenario { fast: true, tuned_service: true, ..KILL };
 
 pub(crate) const SCENARIOS: [Scenario; 10] = [
     KILL,
     Scenario { name: "kill-tuned", label: "Primary killed, tuned", ..TUNED },
-    Scenario {
-        name: "semi-sync",
-        label: "Primary killed, semi-sync",
-        semi_sync: true,
-        like: None,
-        baseline: false,
-        ..KILL
-    },
+    Scenario { name: "semi-sync", label: "Primary killed, semi-sync", semi_sync: true, like: None, ..KILL },
     Scenario {
         name: "saturated",
         label: "Primary killed, saturating load",
@@ -64,7 +63,14 @@ pub(crate) const SCENARIOS: [Scenario; 10] = [
         like: Some("saturated"),
         ..KILL
     },
-    Scenario { name: "backlog", label: "Primary killed, backlog", load: Load::Backlog, like: None, ..KILL },
+    Scenario {
+        name: "backlog",
+        label: "Primary killed, backlog",
+        load: Load::Backlog,
+        like: None,
+        baseline: true,
+        ..KILL
+    },
     FREEZE,
     Scenario { name: "freeze-tuned", label: "Primary frozen, tuned", fault: FREEZE.fault, like: FREEZE.like, ..TUNED },
     CUT,

@@ -1,4 +1,4 @@
-//! Measures a large fleet of stand-ins on four operator replicas, and the failover of a real cluster among them.
+//! Measures a fleet of stand-ins on four operator replicas, and the failover of a real cluster among them.
 
 use std::{path::Path, time::Duration};
 
@@ -20,14 +20,14 @@ pub(crate) const NAME: &str = "shards";
 /// Time for the replicas to balance their shards.
 const BALANCE: Duration = Duration::from_secs(15);
 
-/// Starts operator replicas that share the clusters of a namespace.
-pub(crate) fn start(program: &Path, namespace: &str, replicas: usize) -> anyhow::Result<Vec<Process>> {
+/// Starts operator replicas that share the clusters.
+fn start(program: &Path, replicas: usize) -> anyhow::Result<Vec<Process>> {
     let args = ["--shards", "16", "--pod-ip", "127.0.0.1", "--lease-tier", "Relaxed"];
-    (0..replicas).map(|_| manager::operator(program, namespace, &args)).collect()
+    (0..replicas).map(|_| manager::operator(program, NAME, &args)).collect()
 }
 
 /// Returns the highest CPU time and the highest memory of the replicas.
-pub(crate) async fn busiest(replicas: &[Process]) -> anyhow::Result<Usage> {
+async fn busiest(replicas: &[Process]) -> anyhow::Result<Usage> {
     tokio::time::sleep(BALANCE + SETTLE).await;
     let all = try_join_all(replicas.iter().map(|replica| usage::measure(replica.pid(), MEASURED))).await?;
     let most = |value: fn(&Usage) -> f64| all.iter().map(value).fold(0.0, f64::max);
@@ -38,7 +38,7 @@ pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::R
     let fleet = Fleet::start(settings.servers / 4).await?;
     let kubernetes = Kubernetes::prepare(Path::new("crds"), NAME).await?;
     fleet.apply(&kubernetes).await?;
-    let replicas = start(&settings.operator, NAME, 4)?;
+    let replicas = start(&settings.operator, 4)?;
     fleet.wait_until_ready(&kubernetes).await?;
     let (used, label) = (busiest(&replicas).await?, format!("{} servers on 4 replicas", settings.servers));
     let own = |value| Values::from([("Baton", value)]);
