@@ -98,8 +98,9 @@ impl Pod {
         environment.extend(self.jobs.then(|| "BATON_JOB_IMAGE=baton".to_owned()));
         environment.extend(self.clock.iter().flat_map(Clock::environment));
         self.starts.fetch_add(1, Ordering::Relaxed);
-        let program = Path::new(env!("CARGO_BIN_EXE_baton"));
-        let started = Operator::start_on(Some(&self.host), program, &self.args, &environment, &self.log_file())?;
+        let program =
+            std::env::var_os("BATON_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_baton").into(), PathBuf::from);
+        let started = Operator::start_on(Some(&self.host), &program, &self.args, &environment, &self.log_file())?;
         *self.operator() = Some(started);
         Ok(())
     }
