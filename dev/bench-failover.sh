@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures failovers as writers see them, on real servers and a real API server. Arguments go to the
-# benchmark; without any: everything that docs/performance.md shows, 20 runs each (20 minutes).
+# benchmark; without any: all its cases, 20 runs each (20 minutes).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 dev/tools.sh
