@@ -151,7 +151,8 @@ fn released_routes_are_served() {
 
 #[test]
 fn released_metrics_are_exported() {
-    let (names, source) = (read("metrics.txt"), current("src/telemetry/metrics.rs"));
-    let source = source.split("#[cfg(test)]").next().unwrap();
+    let files = ["src/telemetry/metrics.rs", "src/telemetry/metrics/leadership.rs"];
+    let source = files.map(|file| current(file).split("#[cfg(test)]").next().unwrap().to_owned()).concat();
+    let names = read("metrics.txt");
     assert_eq!(names.lines().filter(|name| !source.contains(&format!("\"{name}\""))).collect::<Vec<_>>(), [""; 0]);
 }
