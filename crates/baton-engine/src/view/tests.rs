@@ -36,6 +36,7 @@ fn status_does_not_change_with_time_or_transactions() {
     let mut first = None;
     for last in 101..110 {
         cluster.server("p").observation.executed = transactions(1, last);
+        cluster.server("r1").observation.executed = transactions(1, last - 1);
         for name in ["r1", "r2"] {
             let seen = &mut cluster.server(name).observation;
             seen.channels[0].received = transactions(1, last - 1);
@@ -49,6 +50,19 @@ fn status_does_not_change_with_time_or_transactions() {
     let settings = "A replica's settings would delay detecting a failed source, or reconnecting to it \
                     (r1:3306 has a replica_net_timeout of 3600 s)";
     assert_eq!(messages, [settings], "the message names the setting");
+}
+
+#[test]
+fn expected_failover_time_grows_while_the_candidate_applies_nothing() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.look();
+    cluster.server("p").observation.executed = transactions(1, 101);
+    cluster.server("r1").observation.channels[0].received = transactions(1, 101);
+    let expected = [(); 3].map(|()| {
+        cluster.advance(1000);
+        status(&cluster.look(), &policy()).expected_failover_s
+    });
+    assert_eq!(expected, [1, 2, 3].map(Some));
 }
 
 #[test]
