@@ -4,16 +4,28 @@ use super::panel::{Kind, Panel, quantile};
 
 /// Returns the panels of the operator dashboard.
 pub(super) fn panels() -> Vec<Panel> {
-    let panel = |title, about, kind, size, query: &str, by| Panel {
-        title,
-        description: about,
-        kind,
-        size,
-        queries: vec![(query.to_owned(), by)],
-    };
-    let lines = |title, about, unit, query: &str, by| panel(title, about, Kind::Lines(unit), (12, 8), query, by);
+    leadership().into_iter().chain(process()).collect()
+}
+
+fn panel(
+    title: &'static str,
+    about: &'static str,
+    kind: Kind,
+    size: (u64, u64),
+    query: &str,
+    by: &'static str,
+) -> Panel {
+    Panel { title, description: about, kind, size, queries: vec![(query.to_owned(), by)] }
+}
+
+fn lines(title: &'static str, about: &'static str, unit: &'static str, query: &str, by: &'static str) -> Panel {
+    panel(title, about, Kind::Lines(unit), (12, 8), query, by)
+}
+
+/// Returns the panels for the replicas, their Leases and their writes to the API server.
+fn leadership() -> Vec<Panel> {
     let renewed = "baton_lease_renewed_timestamp_seconds";
-    let mut panels = vec![
+    vec![
         panel("Replicas", "Running operator replicas.", Kind::Number, (6, 4), "count(baton_build_info)", ""),
         panel("Leaders", "Should be 1. Failover needs a leader.", Kind::Number, (6, 4), "sum(baton_leader)", ""),
         panel(
@@ -61,9 +73,13 @@ pub(super) fn panels() -> Vec<Panel> {
             "sum by (kind, outcome) (rate(baton_api_write_seconds_count[$__rate_interval]))",
             "{{kind}}: {{outcome}}",
         ),
-    ];
+    ]
+}
+
+/// Returns the panels for the resources that each replica uses.
+fn process() -> Vec<Panel> {
     let own = |metric: &str| format!("{metric} and on (job, instance) baton_build_info");
-    panels.extend([
+    vec![
         Panel {
             queries: vec![
                 (own("process_resident_memory_bytes"), "{{instance}}"),
@@ -80,6 +96,5 @@ pub(super) fn panels() -> Vec<Panel> {
         ),
         lines("Open files", "File descriptors, including sockets.", "short", &own("process_open_fds"), "{{instance}}"),
         lines("Traces lost", "Recovery traces not exported.", "short", "baton_traces_lost_total", "{{instance}}"),
-    ]);
-    panels
+    ]
 }
