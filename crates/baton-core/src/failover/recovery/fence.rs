@@ -184,6 +184,7 @@ impl Machine {
             self.record.timings.writable.get_or_insert(gate.now.since_ms(self.clock.first_sign));
             // A switchover persists the fencing time late, so the `MysqlFailover` record may lack it.
             self.record.timings.fenced = self.record.timings.fenced.or(self.record.timings.chosen);
+            self.correct_outdated_choice(&server);
             self.record.new_primary = Some(server);
             self.enter(Stage::Route, Phase::Promoting, gate);
             self.advance_routing(gate, effects);
