@@ -97,10 +97,16 @@ async fn every_fault_is_survived() {
 }
 
 /// Runs the soak test for `BATON_SOAK_HOURS` hours. `BATON_SEED` determines the sequence of faults.
+/// `BATON_KEEP_LEADER=1` limits the faults to those that the leading operator survives.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes hours: make soak"]
 async fn noise_causes_no_failover() {
-    let number = |name: &str| std::env::var(name).unwrap_or_default();
-    let hours = number("BATON_SOAK_HOURS").parse().expect("BATON_SOAK_HOURS is a number");
-    soak::run(hours, number("BATON_SEED").parse().expect("BATON_SEED is a number")).await;
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    let hours = variable("BATON_SOAK_HOURS").parse().expect("BATON_SOAK_HOURS is a number");
+    let leader = match variable("BATON_KEEP_LEADER").as_str() {
+        "" | "0" => soak::Leader::Changes,
+        "1" => soak::Leader::Stays,
+        other => panic!("BATON_KEEP_LEADER is {other:?}, but must be 0 or 1"),
+    };
+    soak::run(hours, variable("BATON_SEED").parse().expect("BATON_SEED is a number"), leader).await;
 }

@@ -28,6 +28,15 @@ const GROWTH_PART: u64 = 10;
 /// Number of samples after which a process has run long enough to evaluate its memory growth.
 const LONG: usize = 12;
 
+/// Whether the faults may cost the leading operator its Lease. An operator exits when it loses the Lease.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Leader {
+    /// The operators restart often. Shows that a leader change causes no failover.
+    Changes,
+    /// The first operator leads for the whole run. Shows that a long-lived process does not leak memory.
+    Stays,
+}
+
 /// Seeded pseudo-random number generator.
 struct Random(u64);
 
@@ -56,7 +65,7 @@ fn sample(bed: &Testbed, memory: &mut Memory) {
     }
 }
 
-async fn noise(bed: &mut Testbed, random: &mut Random) -> anyhow::Result<&'static str> {
+async fn noise(bed: &mut Testbed, random: &mut Random, leader: Leader) -> anyhow::Result<&'static str> {
     let until = Instant::now() + NOISE;
     let kind = random.roll(0, 4);
     match kind {
@@ -85,7 +94,8 @@ async fn noise(bed: &mut Testbed, random: &mut Random) -> anyhow::Result<&'stati
             bed.server_mut(index).restart().await?;
         }
         3 => {
-            let pod = random.index(0, bed.pods.len() - 1);
+            let first = usize::from(leader == Leader::Stays);
+            let pod = random.index(first, bed.pods.len() - 1);
             bed.pods[pod].host.cut(Cut::Both)?;
             sleep(Duration::from_millis(random.roll(1000, 15_000))).await;
             bed.heal()?;
@@ -94,7 +104,9 @@ async fn noise(bed: &mut Testbed, random: &mut Random) -> anyhow::Result<&'stati
             for pod in &bed.pods {
                 pod.host.part(&[bed.outside], Cut::Both)?;
             }
-            sleep(Duration::from_millis(random.roll(200, 3000))).await;
+            // The short outage and TCP's retransmissions fit within the renew deadline of 2 s.
+            let longest_ms = if leader == Leader::Stays { 500 } else { 3000 };
+            sleep(Duration::from_millis(random.roll(200, longest_ms))).await;
             bed.heal()?;
         }
     }
@@ -128,13 +140,13 @@ async fn quiet_interval(bed: &mut Testbed, memory: &mut Memory) -> anyhow::Resul
 }
 
 /// Runs the soak test for `hours` with the faults that `seed` determines, and prints the results.
-pub async fn run(hours: f64, seed: u64) {
+pub async fn run(hours: f64, seed: u64, leader: Leader) {
     println!("seed {seed}");
-    let result = soak(Duration::from_secs_f64(hours * 3600.0), Random(seed)).await;
+    let result = soak(Duration::from_secs_f64(hours * 3600.0), Random(seed), leader).await;
     result.unwrap_or_else(|error| panic!("FAILED with seed {seed}: {error:#}"));
 }
 
-async fn soak(length: Duration, mut random: Random) -> anyhow::Result<()> {
+async fn soak(length: Duration, mut random: Random, leader: Leader) -> anyhow::Result<()> {
     let mut bed = Testbed::new("soak", Setup { rate: 10, ..Setup::default() }).await?;
     let (mut memory, mut kinds) = (Memory::new(), BTreeMap::<&str, u32>::new());
     let (mut calm_writes, mut calms) = (0, 0);
@@ -142,7 +154,7 @@ async fn soak(length: Duration, mut random: Random) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < length {
         for _ in 0..ROUNDS {
-            let kind = noise(&mut bed, &mut random).await?;
+            let kind = noise(&mut bed, &mut random, leader).await?;
             *kinds.entry(kind).or_default() += 1;
             sample(&bed, &mut memory);
             let records = bed.records().await?;
@@ -154,7 +166,7 @@ async fn soak(length: Duration, mut random: Random) -> anyhow::Result<()> {
         println!("{:.0} s: {kinds:?}, {writes} API writes in the quiet interval", started.elapsed().as_secs_f64());
     }
     let minutes = started.elapsed().as_secs_f64() / 60.0;
-    let operators = bed.pods.len();
+    let (operators, restarts) = (bed.pods.len(), bed.pods[0].starts() - 1);
     let report = bed.verify(Expect { failovers: (0, 0), ..Expect::default() }).await?;
     println!("soak of {minutes:.1} minutes: {kinds:?}");
     println!(
@@ -168,6 +180,7 @@ async fn soak(length: Duration, mut random: Random) -> anyhow::Result<()> {
     let grown = memory_growth(&memory, operators)?;
     ensure!(calm_writes == 0, "{calm_writes} API writes in quiet intervals");
     ensure!(grown.is_empty(), "memory grows: {}", grown.join(", "));
+    ensure!(leader == Leader::Changes || restarts == 0, "the leader restarted {restarts} times, which can hide a leak");
     Ok(())
 }
 
