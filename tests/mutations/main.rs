@@ -90,6 +90,11 @@ const CASES: &[Case] = &[
         "failed_steps::no_rollback_after_possible_epoch_write",
         failed_steps::no_rollback_after_possible_epoch_write,
     ),
+    (
+        Rule::StillComplete,
+        "failed_steps::discarded_relay_log_prevents_promotion",
+        failed_steps::discarded_relay_log_prevents_promotion,
+    ),
     (Rule::TakenBackFirst, "failed_steps::rollback_is_persisted_first", failed_steps::rollback_is_persisted_first),
     (Rule::CurrentTest, "temporary::earlier_source_test_is_no_evidence", temporary::earlier_source_test_is_no_evidence),
     (Rule::NoTestWithAcks, "temporary::semi_sync_replica_makes_no_test", temporary::semi_sync_replica_makes_no_test),
