@@ -104,10 +104,11 @@ async fn noise(bed: &mut Testbed, random: &mut Random, leader: Leader) -> anyhow
             for pod in &bed.pods {
                 pod.host.part(&[bed.outside], Cut::Both)?;
             }
-            // The short outage and TCP's retransmissions fit within the renew deadline of 2 s.
-            let longest_ms = if leader == Leader::Stays { 500 } else { 3000 };
+            // One short outage and TCP's retransmissions fit within the renew deadline of 2 s. Two in a row do not.
+            let (longest_ms, pause_ms) = if leader == Leader::Stays { (300, 2000) } else { (3000, 0) };
             sleep(Duration::from_millis(random.roll(200, longest_ms))).await;
             bed.heal()?;
+            sleep(Duration::from_millis(pause_ms)).await;
         }
     }
     Ok(["packet loss", "link outages", "restart of a replica", "operator cut off", "API server outage"][kind as usize])
