@@ -11,9 +11,8 @@ use baton::{
         },
         model::{
             action::ActionError,
-            gtid::GtidSet,
             id::Epoch,
-            observation::{Failure, FailureKind, Receiver},
+            observation::{Failure, FailureKind},
             policy::{PromotionRule, ServerFacts},
             time::Mono,
         },
@@ -149,30 +148,4 @@ pub fn no_abort_after_possible_writes() -> bool {
         _ => None,
     });
     unfenced && !machine.record().phase.finished()
-}
-
-/// Checks that no server is made writable after the only replica with the last confirmed commits has restarted and
-/// discarded its relay log, between the comparison and the promotion.
-pub fn discarded_relay_log_prevents_promotion() -> bool {
-    let mut cluster = cluster(1);
-    cluster.server("r1").observation.channels[0].received = transactions(1, 110);
-    cluster.look();
-    cluster.fail("p", FailureKind::Refused);
-    cluster.lose_source("r1");
-    cluster.lose_source("r2");
-    let snapshot = cluster.look();
-    let mut restarted = snapshot.last(&addr("r1")).cloned().unwrap();
-    (restarted.channels[0].received, restarted.channels[0].receiver) = (GtidSet::default(), Receiver::Stopped);
-    let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
-    let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", snapshot.at);
-    let mut chosen = false;
-    let verdict = drive(&mut machine, &snapshot, |effect| match asked(effect)? {
-        (_, "Unfence") => Some(Break(false)),
-        ("r1", action) if chosen || action != "StopReceiver" => {
-            chosen = true;
-            Some(Continue(Event::Acted(addr("r1"), Ok(Box::new(restarted.clone())))))
-        }
-        _ => None,
-    });
-    verdict.unwrap_or(chosen)
 }

@@ -23,6 +23,7 @@ mod hung;
 #[path = "../../crates/baton-core/tests/model/recovery/missed.rs"]
 mod missed;
 mod pause;
+mod relay_logs;
 mod routing;
 mod server_checks;
 #[path = "../mysql/setup.rs"]
@@ -92,8 +93,18 @@ const CASES: &[Case] = &[
     ),
     (
         Rule::StillComplete,
-        "failed_steps::discarded_relay_log_prevents_promotion",
-        failed_steps::discarded_relay_log_prevents_promotion,
+        "relay_logs::discarded_relay_log_prevents_promotion",
+        relay_logs::discarded_relay_log_prevents_promotion,
+    ),
+    (
+        Rule::InheritedChoice,
+        "relay_logs::successor_waits_for_the_promoted_set",
+        relay_logs::successor_waits_for_the_promoted_set,
+    ),
+    (
+        Rule::BootIsNoPromotion,
+        "relay_logs::server_that_boots_writable_is_fenced",
+        relay_logs::server_that_boots_writable_is_fenced,
     ),
     (Rule::TakenBackFirst, "failed_steps::rollback_is_persisted_first", failed_steps::rollback_is_persisted_first),
     (Rule::CurrentTest, "temporary::earlier_source_test_is_no_evidence", temporary::earlier_source_test_is_no_evidence),

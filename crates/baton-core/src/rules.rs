@@ -68,7 +68,9 @@ rules! {
     EmptyIsReset, "Failing over 3", "core::failover::candidate::preconditions", "In a cluster that has transactions, a server with an empty GTID set is treated as new or reset, not as lagging, and is not promoted.";
     ErrantOut, "Failing over 3", "core::failover::candidate::preconditions", "A replica with errant transactions is not promoted.";
     DrainFirst, "Failing over 4", "core::failover::recovery::promote", "The chosen server applies all transactions in its relay logs before it is made writable.";
-    StillComplete, "Failing over 4", "core::failover::recovery::promote", "The replicas are compared again if the chosen server or its catch-up source has lost transactions since the choice.";
+    StillComplete, "Failing over 4", "core::failover::recovery::promoted_set", "The replicas are compared again if the chosen server or its catch-up source has lost transactions since the choice.";
+    InheritedChoice, "Failing over 4", "core::failover::recovery::promoted_set", "After a takeover, the chosen server does not count toward the fencing quorum while no stopped replica has the promoted set.";
+    BootIsNoPromotion, "Failing over 4", "core::failover::recovery::promoted_set", "A chosen server that boots writable without the promoted set does not count as promoted.";
     DrainBeforeRepoint, "Failing over 4", "core::failover::recovery::repoint", "A replica applies its relay logs before it is pointed to the new primary.";
     SyncFirst, "Failing over 13", "core::failover::recovery::promote", "The chosen server syncs its binary log at each commit again before it is made writable.";
     CrashSafeDefer, "Failing over 13", "mysql::dialect::binlog_sync", "Syncing the binary log is deferred only where InnoDB flushes each commit and stores its GTID.";

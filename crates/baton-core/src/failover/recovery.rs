@@ -23,6 +23,7 @@ mod member;
 mod old_primary;
 mod persist;
 mod promote;
+mod promoted_set;
 mod readdress;
 mod reopen;
 mod repoint;

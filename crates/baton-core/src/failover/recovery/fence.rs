@@ -97,7 +97,9 @@ impl Machine {
     /// Returns the stopped replicas that count toward the fencing quorum. One that lost data counts only if the stopped
     /// replicas together have everything that it may have lost.
     pub(super) fn quorum_members(&self) -> Vec<&ServerAddr> {
-        let stopped = || self.members.iter().filter(|(_, member)| member.is_detached_from_old());
+        let doubtful = self.doubtful_inherited_choice();
+        let stopped =
+            || self.members.iter().filter(|(addr, member)| member.is_detached_from_old() && Some(*addr) != doubtful);
         if stopped().all(|(_, member)| member.forgot.is_none()) {
             return stopped().map(|(addr, _)| addr).collect();
         }
@@ -181,6 +183,10 @@ impl Machine {
 
     pub(super) fn advance_fence(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if let Some(server) = self.already_writable() {
+            if self.booted_without_promoted_set(&server) {
+                self.reject_new_primary(gate, "the server restarted writable and lacks transactions");
+                return;
+            }
             self.record.timings.writable.get_or_insert(gate.now.since_ms(self.clock.first_sign));
             // A switchover persists the fencing time late, so the `MysqlFailover` record may lack it.
             self.record.timings.fenced = self.record.timings.fenced.or(self.record.timings.chosen);

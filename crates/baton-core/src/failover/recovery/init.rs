@@ -151,6 +151,7 @@ impl Machine {
             let back = machine.record.cause.is_switchover() && machine.record.wait_count == 0;
             forced.writable_at_takeover = machine.old.writable.as_ref().filter(|_| back).map(|_| since);
         }
+        machine.selection.inherited = machine.record.new_primary.is_some();
         let chosen = machine.record.new_primary.as_ref();
         if let Some(member) = chosen.and_then(|addr| machine.members.get_mut(addr)) {
             member.changes.maybe_writable = true;

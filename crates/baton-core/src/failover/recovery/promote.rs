@@ -6,14 +6,13 @@
 use super::{
     Phase, Verdict,
     machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
-    member::{FAILURES_MAX, Member, receivers_stopped},
+    member::{FAILURES_MAX, Member},
 };
 use crate::{
     failover::candidate::CatchUp,
     model::{
         action::{Action, ActionError},
         durability::source_side_on,
-        gtid::GtidSet,
         id::ServerAddr,
         observation::{Channel, Observation},
         time::Mono,
@@ -91,18 +90,6 @@ impl Machine {
         if let Some((action, timeout_ms)) = self.next_promotion_action(&new_primary, gate) {
             self.act(gate, &new_primary, action, timeout_ms, effects);
         }
-    }
-
-    /// Checks whether the chosen server, or the source of its catch-up, has lost transactions since it was compared. A
-    /// restart can discard a relay log, which then appears to be fully applied.
-    ///
-    /// The last step needs no check: a restart releases the promotion lock, so the earlier steps run again.
-    fn choice_is_outdated(&self) -> bool {
-        let catch_up_source = self.promotion.catch_up.as_ref().map(|catch_up| &catch_up.from);
-        let server = catch_up_source.or(self.record.new_primary.as_ref());
-        let probe = server.and_then(|server| self.members.get(server)?.probe.as_ref());
-        let Some((probe, promoted)) = probe.zip(self.record.promoted_set.as_ref()) else { return false };
-        self.promotion.step != PromotionStep::Unfence && lacks_complete_transaction(probe, promoted)
     }
 
     fn next_promotion_action(&mut self, new_primary: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
@@ -338,46 +325,9 @@ impl Machine {
     }
 }
 
-/// Checks whether a server has neither received nor executed part of `set`.
-///
-/// MySQL 5.6 lists a partially received transaction, which a probe leaves out once the running applier has reached it.
-fn lacks_complete_transaction(probe: &Observation, set: &GtidSet) -> bool {
-    let applies = probe.channels.iter().all(|channel| channel.applier_running) && receivers_stopped(probe);
-    let partial = u64::from(applies && probe.identity.version.names_half_received());
-    set.subtract(&probe.total()).count() > partial
-}
-
 /// Returns the action that disables the source side of semi-sync on a replica. A writable server is fenced instead,
 /// which disconnects its clients first. Disabling semi-sync alone would confirm waiting commits that no other server
 /// has (M2).
 pub(super) fn source_side_off(probe: &Observation) -> Action {
     if probe.settings.writable() { Action::Fence } else { Action::SemiSyncSource { on: false, wait_count: 0 } }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        model::{observation::Receiver, version::Version},
-        testing::snapshot::{Cluster, transactions},
-    };
-
-    #[test]
-    fn only_a_partial_transaction_on_mysql_5_6_may_be_missing() {
-        let (old, new) = (Version::mysql(5, 6, 51), Version::mysql(8, 0, 40));
-        let cases = [
-            (new, true, 100, false),
-            (new, true, 101, true),
-            (old, true, 101, false),
-            (old, true, 102, true),
-            (old, false, 101, true),
-        ];
-        for (version, applier_running, promoted, lacks) in cases {
-            let mut probe = Cluster::primary_and_replicas(1).server("r1").observation.clone();
-            probe.identity.version = version;
-            (probe.channels[0].receiver, probe.channels[0].applier_running) = (Receiver::Stopped, applier_running);
-            let found = lacks_complete_transaction(&probe, &transactions(1, promoted));
-            assert_eq!(found, lacks, "{version:?}, applier running: {applier_running}, {promoted} transactions");
-        }
-    }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Loss, Outcome, Phase, Recovery, StepRecord, Verdict,
+    Outcome, Phase, Recovery, StepRecord, Verdict,
     machine::{ACTION_MS, Effect, Gate, Machine},
     member::Member,
     old_primary::PROBE_AGE_MAX_MS,
@@ -37,6 +37,8 @@ pub(super) struct Selection {
     /// Set while too few semi-sync replicas remain. Holds the number of stopped replicas at the last selection, and the
     /// time of the next one.
     pub(super) retry: Option<(usize, Mono)>,
+    /// The record's choice was made by an earlier executor.
+    pub(super) inherited: bool,
 }
 
 impl Selection {
@@ -245,31 +247,11 @@ impl Machine {
         self.record.new_primary = Some(chosen.server);
         self.record.promoted_set = Some(chosen.set);
         self.record.lost = Some(chosen.loss);
+        self.selection.inherited = false;
         self.record.timings.chosen = Some(self.elapsed(gate));
         (self.promotion.catch_up, self.selection.retry) = (chosen.catch_up, None);
         self.record.message = String::new();
         self.enter_promotion(gate, effects);
-    }
-
-    /// Removes the transactions that the writable `server` lacks from the promoted set, and updates the loss.
-    ///
-    /// A previous executor may have given up a catch-up, and promoted the server while it could not write the record.
-    /// The stored set would then let a replica that has those transactions replicate from a primary without them.
-    pub(super) fn correct_outdated_choice(&mut self, server: &ServerAddr) {
-        let probe = self.members.get(server).and_then(|member| member.probe.as_ref());
-        let Some((probe, stored)) = probe.zip(self.record.promoted_set.as_ref()) else { return };
-        let missing = stored.subtract(&probe.executed);
-        if missing.is_empty() {
-            return;
-        }
-        self.record.promoted_set = Some(stored.subtract(&missing));
-        // With semi-sync, a transaction that a replica has received may never have been confirmed.
-        self.record.lost = Some(match (self.record.lost.take(), self.record.wait_count) {
-            (Some(Loss::AtLeast(known)), 0) => Loss::AtLeast(known.union(&missing)),
-            (_, 0) => Loss::AtLeast(missing),
-            (Some(known @ Loss::AtLeast(_)), _) => known,
-            _ => Loss::Unknown,
-        });
     }
 
     /// Checks whether commits on the chosen server would need more ACKs than the remaining replicas can send.
@@ -341,40 +323,4 @@ impl Machine {
 fn replaced_choice_step(server: ServerAddr, started_ms: u64) -> StepRecord {
     let outcome = Outcome::Failed("promotion abandoned in favor of another server".to_owned());
     StepRecord { step: Recovery::LEFT.to_owned(), server, started_ms, took_ms: 0, outcome }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::{
-        record::recovery,
-        snapshot::{Cluster, addr, policy, transactions},
-    };
-
-    #[test]
-    fn successor_corrects_a_promoted_set_that_the_new_primary_never_reached() {
-        let cases = [
-            (100, 0, Loss::None),
-            (110, 0, Loss::AtLeast(transactions(1, 110).subtract(&transactions(1, 100)))),
-            (110, 1, Loss::Unknown),
-        ];
-        for (stored, wait_count, loss) in cases {
-            let mut cluster = Cluster::primary_and_replicas(2);
-            cluster.server("r2").observation.channels[0].received = transactions(1, stored);
-            let snapshot = cluster.look();
-            let mut record = recovery(1, "a", &addr("p"));
-            (record.new_primary, record.promoted_set) = (Some(addr("r1")), Some(transactions(1, stored)));
-            (record.wait_count, record.lost) = (wait_count, Some(Loss::None));
-            let mut machine = Machine::resume(record, &snapshot, &policy(), "b", (snapshot.at, 0));
-            for (server, member) in &mut machine.members {
-                member.probe = snapshot.last(server).cloned();
-            }
-
-            machine.correct_outdated_choice(&addr("r1"));
-
-            assert_eq!(machine.record.promoted_set, Some(transactions(1, 100)));
-            assert_eq!(machine.record.lost, Some(loss));
-            assert_eq!(machine.lost_reason(&addr("r2")).is_some(), stored > 100);
-        }
-    }
 }
