@@ -58,7 +58,7 @@ pub enum At {
 }
 
 /// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
-pub const EFFECTS: [(&str, At); 59] = [
+pub const EFFECTS: [(&str, At); 61] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
@@ -89,7 +89,7 @@ pub const EFFECTS: [(&str, At); 59] = [
     ("DelayReplication", At::NotAsked),
     ("StopReceiver", At::In(Situation::Dead)),
     ("StartReceiver", At::In(Situation::Back)),
-    ("RestartReceiver", At::NotAsked),
+    ("RestartReceiver", At::Never("only repeats an attempt to connect")),
     ("StartApplier", At::In(Situation::Backlog)),
     ("WaitApplied", At::In(Situation::Backlog)),
     ("BlockWrites", At::In(Situation::Switchover)),
@@ -100,7 +100,7 @@ pub const EFFECTS: [(&str, At); 59] = [
     ("Acknowledge", At::In(Situation::Rejoin)),
     ("LoadSemiSync", At::NotAsked),
     ("EmptyCommit", At::NotAsked),
-    ("AllowConnections", At::NotAsked),
+    ("AllowConnections", At::Never("no later step depends on whether it ran")),
     ("SemiSyncReplica", At::NotAsked),
     ("Claim", At::In(Situation::Dead)),
     ("WriteEpoch", At::In(Situation::Dead)),
@@ -118,6 +118,8 @@ pub const EFFECTS: [(&str, At); 59] = [
     ("RemoveSourceTest", At::NotAsked),
     ("DeferBinlogSync", At::In(Situation::Backlog)),
     ("RestoreBinlogSync", At::In(Situation::Backlog)),
+    ("AdoptOwnTransactions", At::Never("follows a second fault; the simulation interrupts it")),
+    ("SkipOwnDuplicate", At::NotAsked),
 ];
 
 /// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long

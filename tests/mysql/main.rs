@@ -25,6 +25,7 @@ mod instance;
 mod limits;
 mod network;
 mod operations;
+mod own_transactions;
 mod probes;
 mod promotion;
 mod relocation;

@@ -9,5 +9,6 @@ mod harmless;
 mod readiness;
 mod reports;
 mod restarts;
+mod setbacks;
 mod site;
 mod topology;

@@ -13,6 +13,7 @@ mod limiter;
 mod maintenance;
 mod missing_record;
 mod operation;
+mod own_transactions;
 mod publish;
 mod relocation;
 mod requests;
@@ -278,6 +279,9 @@ impl<W: ClusterPorts> Cluster<W> {
 
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
+        if until.is_some() {
+            self.defer_quarantine(now, &mut view);
+        }
         let shown = self.outputs.view.borrow().as_ref().and_then(|view| view.expected_failover_s);
         view.expected_failover_s = view.expected_failover_s.map(|now| failover_time::steady(shown, now));
         self.outputs.view.send_if_modified(|old| replace(old, Some(view)));

@@ -1,6 +1,7 @@
 //! Renders a snapshot as the cluster's status: server roles, problems and condition values. The status contains no
 //! timestamps or counters that change on their own, so an idle cluster causes no write to the API server.
 
+mod commits;
 mod routing;
 mod security;
 
@@ -87,7 +88,7 @@ pub(super) fn view(
         unjudged: quarantine::not_yet_compared(snapshot),
         expected_failover_s: readiness.would_promote.as_ref().and_then(|to| failover_time::expected_s(snapshot, to)),
         readiness,
-        writable,
+        writable: commits::confirming(snapshot, writable),
     }
 }
 

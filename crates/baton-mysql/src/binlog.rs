@@ -5,6 +5,7 @@
 //! For the event layout, see "The Binary Log" in the MySQL reference manual, and "2-Binlog Event Header" and
 //! "GTID_EVENT" in the MariaDB documentation.
 
+pub(crate) mod authorship;
 #[cfg(any(test, feature = "testing"))]
 pub mod file;
 pub mod follow;
@@ -42,6 +43,11 @@ mod kind {
     pub(super) const STOP: u8 = 3;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const FORMAT: u8 = 15;
+    pub(super) const XID: u8 = 16;
+    pub(super) const TABLE_MAP: u8 = 19;
+    pub(super) const ROWS_QUERY: u8 = 29;
+    pub(super) const WRITE_ROWS: u8 = 30;
+    pub(super) const UPDATE_ROWS: u8 = 31;
     pub(super) const HEARTBEATS: [u8; 2] = [27, 41];
     pub(super) const GTID: u8 = 33;
     pub(super) const ANONYMOUS: u8 = 34;

@@ -10,6 +10,7 @@ pub mod change;
 pub mod clone;
 pub mod errant;
 pub(crate) mod events;
+pub(crate) mod own;
 pub mod probe;
 pub mod promotion;
 pub mod quarantine;

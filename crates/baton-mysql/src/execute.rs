@@ -4,6 +4,7 @@
 mod context;
 mod errant;
 mod inventory;
+mod own_transactions;
 mod promotion;
 mod replication;
 mod repoint;
@@ -25,6 +26,7 @@ use tokio::{
 use self::{
     context::{ActionContext, Failed},
     inventory::Inventory,
+    own_transactions::AuthorSearch,
 };
 use super::{
     error::SessionError,
@@ -34,7 +36,7 @@ use super::{
 };
 use baton_core::model::{
     action::{Action, ActionError},
-    id::ServerAddr,
+    id::{Epoch, ServerAddr},
     observation::{FailureKind, Observation},
     snapshot::scope::Scope,
     time::Mono,
@@ -68,6 +70,7 @@ struct Sessions {
     /// advance, as long as the server's probe task (`Watch`) keeps supplying new sessions.
     writer: Option<Session>,
     known: ConnectionHints,
+    search: Option<AuthorSearch>,
 }
 
 /// A session for actions, with the probe data that was cached on it.
@@ -81,11 +84,8 @@ struct MainSession {
 }
 
 impl MainSession {
-    /// Returns whether this session can be reused to take a new promotion lock. It must not have taken one before, and
-    /// the server must support tagging an existing session with an epoch
-    /// ([`crate::dialect::promotion::epoch_sessions`]).
-    fn can_take_lock(&self) -> bool {
-        self.lock.is_none() && self.session.version.has_replication_tables()
+    fn new(session: Session, cache: ProbeCache) -> Self {
+        Self { session, cache, lock: None, has_epoch_table: false }
     }
 }
 
@@ -195,8 +195,7 @@ impl MysqlServers {
         if slot.main.as_ref().and_then(|main| main.lock).is_some_and(|lock| lock.until > Instant::now()) {
             return Some(session);
         }
-        let fresh = MainSession { session, cache, lock: None, has_epoch_table: false };
-        let before = slot.main.replace(fresh)?;
+        let before = slot.main.replace(MainSession::new(session, cache))?;
         // A session that may still hold the promotion lock cannot be the writer, because the next promotion would kill
         // it.
         if before.lock.is_some() || !before.session.version.has_replication_tables() {
@@ -277,10 +276,6 @@ impl MysqlServers {
     }
 
     /// Returns the session for an action, and connects if necessary.
-    ///
-    /// Taking the promotion lock needs two sessions. The standby session is reused if a writer session exists and the
-    /// server can tag a session with an epoch. Otherwise the standby session becomes the writer, and a new session
-    /// connects with the epoch in its `program_name`.
     async fn session_for(
         &self,
         addr: &ServerAddr,
@@ -289,39 +284,70 @@ impl MysqlServers {
         slot: &mut Sessions,
         until: Instant,
     ) -> Result<MainSession, Failed> {
-        let mut cache = None;
-        let (program, found) = match action {
-            Action::Claim { epoch, .. } => {
-                let mut before = slot.main.take();
-                if slot.writer.is_some()
-                    && let Some(before) = before.take_if(|before| before.can_take_lock())
-                {
-                    return Ok(before);
-                }
-                if let Some(before) = before {
-                    // Keep the cached probe data, so that the new session does not have to read it again.
-                    cache = Some((before.session.version, before.cache));
-                    slot.writer = Some(before.session);
-                }
-                (format!("baton/epoch={epoch}"), None)
-            }
-            _ => ("baton/act".to_owned(), slot.main.take()),
-        };
-        let locked = found.as_ref().is_some_and(|main| main.lock.is_some());
-        if needs_promotion_lock(action) && !locked {
-            slot.main = found;
+        if let Action::Claim { epoch, .. } = action {
+            return session_for_lock(addr, *epoch, options, slot, until).await;
+        }
+        if needs_promotion_lock(action) && slot.main.as_ref().is_none_or(|main| main.lock.is_none()) {
             return Err(Failed::Precondition(
                 "the promotion lock is not held: it was never taken, or its connection was lost".to_owned(),
             ));
         }
-        if let Some(main) = found {
+        if let Some(main) = slot.main.take() {
             return Ok(main);
         }
-        let budget_ms = remaining_ms(until).min(options.connect_ms);
-        let session = Box::pin(Session::connect(addr, options, &slot.known, &program, budget_ms)).await?;
-        let cache = cache.filter(|(version, _)| *version == session.version).map(|(_, cache)| cache);
-        Ok(MainSession { session, cache: cache.unwrap_or_default(), lock: None, has_epoch_table: false })
+        match connect(addr, options, &slot.known, "baton/act", until).await {
+            Ok(session) => Ok(MainSession::new(session, ProbeCache::default())),
+            // On a full server, the writer session may be the only way in.
+            Err(error) => match slot.writer.take_if(|_| error.kind == FailureKind::Saturated) {
+                Some(writer) => Ok(MainSession::new(writer, ProbeCache::default())),
+                None => Err(error.into()),
+            },
+        }
     }
+}
+
+/// Returns the session that is to take the promotion lock. A promotion needs two sessions.
+///
+/// The standby session is reused if the server can tag it with an epoch ([`crate::dialect::promotion::epoch_sessions`]),
+/// and if a writer session exists or the lock is only being taken again. Otherwise a new session connects with the epoch
+/// in its `program_name`, and the standby session becomes the writer. It is kept if that connection fails, because only
+/// an existing session can make room on a full server.
+async fn session_for_lock(
+    addr: &ServerAddr,
+    epoch: Epoch,
+    options: &Options,
+    slot: &mut Sessions,
+    until: Instant,
+) -> Result<MainSession, Failed> {
+    let has_writer = slot.writer.is_some();
+    let reusable =
+        |main: &mut MainSession| main.session.version.has_replication_tables() && (has_writer || main.lock.is_some());
+    if let Some(main) = slot.main.take_if(reusable) {
+        return Ok(main);
+    }
+    let session = connect(addr, options, &slot.known, &format!("baton/epoch={epoch}"), until).await?;
+    let mut cache = ProbeCache::default();
+    if let Some(before) = slot.main.take() {
+        // Keep the cached probe data, so that the new session does not have to read it again.
+        if before.session.version == session.version {
+            cache = before.cache;
+        }
+        slot.writer = Some(before.session);
+    }
+    Ok(MainSession::new(session, cache))
+}
+
+/// Connects for an action that ends at `until`. An action with a long timeout also gives its connection more time.
+async fn connect(
+    addr: &ServerAddr,
+    options: &Options,
+    known: &ConnectionHints,
+    program: &str,
+    until: Instant,
+) -> Result<Session, SessionError> {
+    let remaining_ms = remaining_ms(until);
+    let budget_ms = options.connect_ms.max(remaining_ms / 4 * 3).min(remaining_ms);
+    Box::pin(Session::connect(addr, options, known, program, budget_ms)).await
 }
 
 /// Whether the server had closed the session. MySQL 8.0.24 and newer send an unrequested error packet when they close an idle one.

@@ -39,7 +39,7 @@ fn due(desired: &Desired, view: &ClusterView) -> Option<Leaving> {
     let labeled =
         policy.servers.get(&primary).is_some_and(|facts| switchovers::switches_over_on_deletion(&facts.labels));
     let allowed = !policy.paused && policy.failover.mode == Mode::Automatic && !policy.maintenance.contains(&primary);
-    let healthy = view.recovering.is_none() && view.writable.value == Some(true);
+    let healthy = view.recovering.is_none() && view.primary_accepts_clients();
     let usable = |candidate: &&CandidateRecord| {
         candidate.verdict != Verdict::Excluded && !desired.leaving.contains_key(&candidate.server)
     };

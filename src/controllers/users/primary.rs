@@ -144,7 +144,7 @@ fn writable_primary(shared: &Shared, key: &ClusterKey) -> Result<ServerAddr, Pro
     if let Some(Ownership::Conflict(conflict)) = shared.ownership.as_ref().map(|ownership| ownership.borrow().clone()) {
         return Err(Problem::waiting(NOT_READY, conflict.problem().message));
     }
-    let view = shared.registry.view(key).filter(|view| view.recovering.is_none() && view.writable.value == Some(true));
+    let view = shared.registry.view(key).filter(|view| view.recovering.is_none() && view.primary_accepts_clients());
     view.and_then(|view| view.primary).filter(|_| shared.leads()).ok_or_else(|| no_primary(key))
 }
 

@@ -4,6 +4,7 @@
 //! runs the state machine: the leader or a Job. Any executor can resume a recovery from the record and fresh probes.
 
 mod abort;
+mod ack_wait;
 mod binlog_sync;
 mod blocked;
 #[cfg(feature = "testing")]
@@ -21,6 +22,7 @@ mod kind;
 pub mod machine;
 mod member;
 mod old_primary;
+mod own_transactions;
 mod persist;
 mod promote;
 mod promoted_set;

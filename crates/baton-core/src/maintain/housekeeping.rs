@@ -7,6 +7,7 @@
 mod admission;
 mod failover;
 mod instances;
+mod own_transactions;
 mod reconnecting;
 mod rejoined;
 mod settings;
@@ -15,7 +16,7 @@ mod temporary;
 mod unacknowledged;
 mod workload;
 
-pub use self::{failover::fences, succession::succession, temporary::undo_temporary};
+pub use self::{failover::fences, own_transactions::adoptions, succession::succession, temporary::undo_temporary};
 use self::{
     failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,
@@ -76,6 +77,9 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
     moves.retain(|planned| !due.iter().any(|other| other.server == planned.server && other.action == Action::Fence));
     moves.extend(due);
+    // These come last and are not limited to one per server, because the engine drops those that have already run.
+    moves.extend(adoptions(snapshot, policy, last));
+    moves.extend(own_transactions::skips(snapshot, policy, last));
     moves
 }
 

@@ -92,7 +92,8 @@ pub enum Action {
         valid_ms: u64,
     },
     /// Stop replication, disable `super_read_only`, write the epoch row and remove the channel to the old source.
-    /// `read_only` stays on, so ordinary clients still cannot write.
+    /// `read_only` stays on, so ordinary clients still cannot write. With semi-sync, success means that a commit got its
+    /// ACKs during this action, also if the row was already there.
     WriteEpoch {
         /// The new epoch.
         epoch: Epoch,
@@ -195,11 +196,30 @@ pub enum Action {
     DeferBinlogSync,
     /// Undo [`Self::DeferBinlogSync`]. The next commit syncs everything that was written in between.
     RestoreBinlogSync,
+    /// Read `set` from the binary log of `from`. If Baton wrote every transaction in it, such as an epoch row, commit an
+    /// empty transaction for each on this server, so that they are not errant. Otherwise succeed without a change.
+    #[doc(hidden)]
+    AdoptOwnTransactions {
+        /// A server that has executed `set`.
+        from: ServerAddr,
+        /// GTIDs that this server lacks.
+        set: GtidSet,
+    },
+    /// If the applier has stopped at a duplicate key in one of Baton's own tables, skip that transaction and start the
+    /// applier. Otherwise succeed without a change.
+    #[doc(hidden)]
+    SkipOwnDuplicate {
+        /// The server's executed set when the applier stopped. Nothing is skipped if the set has changed.
+        executed: GtidSet,
+    },
 }
 
 impl Action {
     /// Name of [`Self::WriteEpoch`].
     pub const WRITE_EPOCH: &str = "WriteEpoch";
+
+    /// Largest number of transactions for [`Self::AdoptOwnTransactions`]. A promotion writes only a few.
+    pub(crate) const ADOPTED_MAX: u64 = 32;
 
     /// Returns the action's stable name for `MysqlFailover` records, logs and metrics.
     #[must_use]
@@ -245,6 +265,8 @@ impl Action {
             Self::RemoveSourceTest => "RemoveSourceTest",
             Self::DeferBinlogSync => "DeferBinlogSync",
             Self::RestoreBinlogSync => "RestoreBinlogSync",
+            Self::AdoptOwnTransactions { .. } => "AdoptOwnTransactions",
+            Self::SkipOwnDuplicate { .. } => "SkipOwnDuplicate",
         }
     }
 }
@@ -305,7 +327,32 @@ impl ActionError {
     /// Returns whether the connection was refused, which means that no process serves the server's port.
     #[must_use]
     pub fn found_no_process(&self) -> bool {
-        matches!(self, Self::Contact { failure, .. } if failure.kind == FailureKind::Refused)
+        self.contact() == Some(FailureKind::Refused)
+    }
+
+    /// Returns how the connection failed, or `None` if the server responded to the action.
+    pub(crate) fn contact(&self) -> Option<FailureKind> {
+        if let Self::Contact { failure, .. } = self { Some(failure.kind) } else { None }
+    }
+
+    /// Returns whether load or timing can explain the error of `action`, so that another attempt may succeed although
+    /// no configuration has changed.
+    pub(crate) fn is_transient(&self, action: &Action) -> bool {
+        match self {
+            Self::Contact { failure, .. } => {
+                !matches!(failure.kind, FailureKind::Credentials | FailureKind::Tls | FailureKind::NotMysql)
+            }
+            // Too many connections, no memory or thread, a shutdown, a lock wait, a deadlock, an interrupted statement,
+            // or a replication thread that is slow to stop.
+            Self::Refused { code, .. } => {
+                matches!(code, 1040 | 1203 | 1226 | 1041 | 1135 | 1053 | 1205 | 1213 | 1317 | 3024 | 1875 | 1876)
+            }
+            // These actions depend on the deadline of the promotion lock.
+            Self::Precondition { .. } => {
+                matches!(action, Action::Claim { .. } | Action::WriteEpoch { .. } | Action::Unfence)
+            }
+            Self::Locked { .. } => false,
+        }
     }
 }
 

@@ -200,6 +200,19 @@ pub struct ClusterView {
     pub readers: Option<BTreeSet<ServerAddr>>,
 }
 
+impl ClusterView {
+    /// Reason of `writable` for a primary that accepts clients, but confirms none of their commits.
+    #[doc(hidden)]
+    pub const COMMITS_WAIT: &str = "CommitsWait";
+
+    /// Returns whether the primary is known to accept writes from clients, even if their commits have to wait.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn primary_accepts_clients(&self) -> bool {
+        self.writable.value == Some(true) || self.writable.reason == Self::COMMITS_WAIT
+    }
+}
+
 // Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::ConditionValue as Answer;

@@ -184,9 +184,11 @@ impl World {
         let server = self.servers.get_mut(key).unwrap();
         let stuck = std::mem::take(&mut server.stuck);
         server.executed = server.executed.union(&stuck);
-        let epochs =
-            self.epochs.keys().fold(GtidSet::default(), |set, (index, number)| set.union(&one(*index, *number)));
-        self.confirmed = self.confirmed.union(&stuck.subtract(&epochs));
+        self.confirmed = self.confirmed.union(&stuck.subtract(&self.epoch_rows()));
+    }
+
+    fn epoch_rows(&self) -> GtidSet {
+        self.epochs.keys().fold(GtidSet::default(), |set, (index, number)| set.union(&one(*index, *number)))
     }
 
     /// Performs one effect. `lease` is the time until which the executor's leadership is certain.
@@ -237,7 +239,7 @@ impl World {
         lease: Mono,
     ) -> Result<Box<Observation>, ActionError> {
         let now = self.now;
-        let sent = self.sent_to(key);
+        let (sent, rows) = (self.sent_to(key), self.epoch_rows());
         let server = self.servers.get_mut(key).unwrap();
         let index = server.index;
         if server.dies_after == Some(0) {
@@ -289,6 +291,9 @@ impl World {
                 server.source = server.source.filter(|_| !server.executed.contains(&server.received));
             }
             Action::Unfence => self.unfence(key)?,
+            Action::AdoptOwnTransactions { set, .. } if rows.contains(set) => {
+                server.executed = server.executed.union(set)
+            }
             Action::ForgetSource => server.source = None,
             Action::Join { has, .. } if !has.contains(&server.executed.union(&server.received)) => {
                 return Err(precondition("the replica is ahead of the new source"));

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures::FutureExt;
 
-use super::{Cluster, Completion};
+use super::{Cluster, Completion, own_transactions::OwnChecks};
 use crate::ports::{ActionError, ClusterPorts};
 use baton_core::{
     maintain::repair::attempts::Attempts,
@@ -63,6 +63,7 @@ pub(super) struct Actions {
     /// The last primary whose `max_connections` this process raised, and the total increase.
     connections_added: Option<(ServerAddr, u32)>,
     repairs: Attempts,
+    pub(super) own_checks: OwnChecks,
 }
 
 /// Backoffs that apply to a server after a housekeeping action, in milliseconds.
@@ -93,11 +94,13 @@ impl Backoff {
             // Actions on feeds and scheduled events have their own backoff. Their failure must not delay other actions
             // on the server.
             _ if moves_workload(action) => (0, 0),
+            Action::AdoptOwnTransactions { .. } => (0, 0),
             _ => (0, ACTION_RETRY_MS),
         };
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
             Action::StartSourceTest { .. } => (SOURCE_TEST_MS, SOURCE_TEST_MS),
+            Action::AdoptOwnTransactions { .. } => (0, ACTION_RETRY_MS),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),
             Action::RestoreEvents { .. } | Action::DisableEvents { .. } => (WORKLOAD_MS, WORKLOAD_MS),
             _ => (0, 0),
@@ -129,6 +132,7 @@ impl<W: ClusterPorts> Cluster<W> {
         for planned in duties {
             let backs_off = self.actions.backoff.contains_key(&(planned.server.clone(), planned.action.name()));
             let waits = backs_off || reconnects(&planned.action) && self.actions.reconnecting.is_some();
+            let waits = waits || !self.actions.own_checks.allows(now, &planned.server, &planned.action);
             if self.is_free(&planned.server, now) && !waits && self.reserve_connections(&planned) {
                 self.start_action(now, until, planned);
             }
@@ -184,6 +188,7 @@ impl<W: ClusterPorts> Cluster<W> {
         if acknowledges(&action) {
             self.snapshot.ledger.begins(&server);
         }
+        self.actions.own_checks.started(now, &server, &action);
         let backoff = Backoff::after(&action);
         self.actions.busy.insert(server.clone(), now.plus_ms(ACTION_TIMEOUT_MS.saturating_add(ACTION_RETRY_MS)));
         tracing::info!(
@@ -215,6 +220,7 @@ impl<W: ClusterPorts> Cluster<W> {
     ) {
         self.actions.running = self.actions.running.saturating_sub(1);
         self.actions.joining.remove(addr);
+        self.actions.own_checks.finished(now, addr, result.is_ok());
         self.snapshot.ledger.has_begun(addr, now);
         if let Some(runner) = self.recovery.runner_mut() {
             runner.block_delegation(self.actions.running > 0);

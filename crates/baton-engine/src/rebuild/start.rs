@@ -111,7 +111,7 @@ impl<P: RebuildPort> Controller<P> {
             saved: true,
             replaced: last.as_ref().and_then(|last| last.old_primary_uuid.as_deref().zip(last.promoted_set.as_ref())),
             open: recovery.as_deref(),
-            primary: view.primary.as_ref().map(|addr| (addr, view.writable.value == Some(true))),
+            primary: view.primary.as_ref().map(|addr| (addr, view.primary_accepts_clients())),
             ackers: &ackers,
             ..unprobed(spec, entry)
         };

@@ -137,7 +137,7 @@ impl<P: RebuildPort> Controller<P> {
     fn was_promoted(&self, pass: &Pass<P>, addr: &ServerAddr) -> bool {
         let history = self.inputs.history.borrow();
         let promoted = history.last.as_ref().is_some_and(|last| last.new_primary.as_ref() == Some(addr));
-        promoted && pass.view.primary.as_ref() == Some(addr) && pass.view.writable.value == Some(true)
+        promoted && pass.view.primary.as_ref() == Some(addr) && pass.view.primary_accepts_clients()
     }
 
     /// Returns the result of the clone that this process started. `None` if it is still running or there is none.
@@ -314,7 +314,7 @@ impl<P: RebuildPort> Controller<P> {
     async fn join(&self, tracked: &Tracked<'_, P>, tracking: &mut Tracking) {
         let (policy, view, now) = (tracked.pass.spec().policy, &tracked.pass.view, self.ports.now());
         let too_soon = tracking.join_attempts.is_some_and(|attempts| now.since_ms(attempts.last) < JOIN_RETRY_MS);
-        if policy.paused || view.writable.value != Some(true) || self.pending_recovery(view).is_some() || too_soon {
+        if policy.paused || !view.primary_accepts_clients() || self.pending_recovery(view).is_some() || too_soon {
             return;
         }
         let first = tracking.join_attempts.map_or(now, |attempts| attempts.first);

@@ -280,6 +280,9 @@ impl Fleet {
                 format!("I8: server {index} is made writable in epoch {writable_epoch} but has epoch {newest}")
             });
         }
+        if self.servers[index].waits_for() > 0 && !self.servers[index].ack_proven {
+            self.fail(|| format!("I6: server {index} is made writable before a commit on it got an ACK"));
+        }
         let written = |server: &super::server::Server| !server.executed.is_empty();
         let epochs = self.epochs.iter().fold(GtidSet::default(), |set, (row, _)| set.union(row));
         let empty = self.servers[index].executed.subtract(&epochs).is_empty();

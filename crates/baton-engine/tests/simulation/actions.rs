@@ -77,7 +77,8 @@ impl Servers for Ports {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
         let begun = self.now_here();
         let until = begun.plus_ms(budget_ms);
-        self.perform(addr, &action, begun, until).await.map_err(|failed| match failed {
+        let perform = self.perform(addr, &action, begun, until);
+        self.with_step_faults(&action, until, perform).await.map_err(|failed| match failed {
             Failed::Session(kind) | Failed::Writer(kind) => ActionError::Contact {
                 server: addr.clone(),
                 failure: Failure { at: self.now_here(), kind, message: format!("{kind:?}").to_lowercase() },
@@ -248,9 +249,11 @@ impl RunningAction<'_> {
                 self.all([replica, Statement::StopReceiver, Statement::StartReceiver]).await?;
             }
             Action::EmptyCommit => self.empty_commit().await?,
-            // Simulated servers always have the semi-sync plugins, an infinite semi-sync timeout and enough
-            // connections.
-            Action::LosslessSemiSync { .. } | Action::LoadSemiSync | Action::AllowConnections { .. } => {}
+            Action::AdoptOwnTransactions { from, set } => self.adopt(from, set).await?,
+            Action::AllowConnections { .. } => self.execute(Statement::AllowConnections).await?,
+            // Simulated servers always have the semi-sync plugins and an infinite semi-sync timeout. They have no rows
+            // that could be duplicates.
+            Action::LosslessSemiSync { .. } | Action::LoadSemiSync | Action::SkipOwnDuplicate { .. } => {}
             Action::SemiSyncReplica { on } => self.execute(Statement::SemiSyncReplica(*on)).await?,
             Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,
             Action::WriteEpoch { epoch, old_primary, wait_ms } => {

@@ -2,6 +2,7 @@
 //! `crates/baton-mysql/src/execute`.
 
 use baton_core::model::{
+    gtid::GtidSet,
     id::{Epoch, ServerAddr},
     observation::{Channel, FailureKind, Receiver},
     time::Mono,
@@ -9,6 +10,7 @@ use baton_core::model::{
 
 use super::{
     actions::{Failed, RunningAction, drained},
+    server::index_of,
     statements::{Response, Statement},
 };
 
@@ -22,7 +24,7 @@ impl RunningAction<'_> {
     }
 
     pub(super) async fn write_epoch(&mut self, epoch: Epoch, wait_ms: u64) -> Result<(), Failed> {
-        self.probe().await?;
+        let source = self.probe().await?.semi_sync.source.filter(|source| source.enabled);
         self.execute(Statement::StopReplication).await?;
         self.still_claimed().await?;
         self.execute(Statement::AdministratorsOnly).await?;
@@ -30,11 +32,15 @@ impl RunningAction<'_> {
         if newest > epoch {
             return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
         }
+        let until = self.until.min(self.ports.now_here().plus_ms(wait_ms));
+        if source.is_some_and(|source| newest == epoch || source.waiting > 0) {
+            self.still_claimed().await?;
+            self.commit_nothing(Some(epoch), until).await?;
+        }
         if newest == epoch {
             return Ok(());
         }
         self.still_claimed().await?;
-        let until = self.until.min(self.ports.now_here().plus_ms(wait_ms));
         let reused = self.slot.writer.is_some();
         match self.insert_epoch(epoch, until).await {
             Err(Failed::Writer(FailureKind::Refused)) if reused => self.insert_epoch(epoch, until).await,
@@ -66,8 +72,21 @@ impl RunningAction<'_> {
         if !self.probe().await?.settings.writable() {
             return Err(Failed::Precondition("it refuses writes".to_owned()));
         }
-        let until = self.until.min(self.ports.now_here().plus_ms(EMPTY_COMMIT_MS));
-        let session = self.ports.connect(self.addr, None, until).await.map_err(on_writer)?;
+        self.commit_nothing(None, self.until.min(self.ports.now_here().plus_ms(EMPTY_COMMIT_MS))).await
+    }
+
+    /// Commits an empty transaction for each GTID in `set`, if the log of `from` shows that Baton wrote them.
+    pub(super) async fn adopt(&mut self, from: &ServerAddr, set: &GtidSet) -> Result<(), Failed> {
+        self.ports.connect(from, None, self.until).await.map_err(|_| Failed::Writer(FailureKind::Statement))?;
+        let own = self
+            .ports
+            .sim
+            .with(|state| state.fleet.own.contains(set) && state.fleet.servers[index_of(from)].executed.contains(set));
+        if own { self.execute(Statement::InjectEmpty(set.clone())).await } else { Ok(()) }
+    }
+
+    async fn commit_nothing(&mut self, epoch: Option<Epoch>, until: Mono) -> Result<(), Failed> {
+        let session = self.ports.connect(self.addr, epoch, until).await.map_err(on_writer)?;
         let answer = self.ports.send(self.server, session.id, Statement::EmptyCommit, until);
         self.ports.answer(answer, until).await.map_err(on_writer).map(drop)
     }

@@ -13,6 +13,7 @@ pub struct Coverage {
     pub clone_interrupted: bool,
     pub source_tested: bool,
     pub sync_deferred: bool,
+    pub adopted: bool,
 }
 
 pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
@@ -20,6 +21,7 @@ pub const REBUILT: &str = "an old primary was rebuilt and replicates";
 pub const CLONE_INTERRUPTED: &str = "an interrupted clone left a server empty";
 pub const SOURCE_TESTED: &str = "the primary changed after a source test";
 pub const SYNC_DEFERRED: &str = "a replica applied a backlog with deferred syncing";
+pub const ADOPTED: &str = "a server adopted transactions that Baton had written on another";
 
 impl Fleet {
     /// Returns every situation, and whether this run reached it.
@@ -44,6 +46,7 @@ impl Fleet {
             (CLONE_INTERRUPTED, clone_interrupted),
             (SOURCE_TESTED, replaced && self.coverage.source_tested),
             (SYNC_DEFERRED, replaced && self.coverage.sync_deferred),
+            (ADOPTED, self.coverage.adopted),
         ]
     }
 }

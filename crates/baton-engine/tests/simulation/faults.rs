@@ -26,6 +26,7 @@ use super::{
     server::{Channel, Power, index_of},
     sim::State,
     statements::following,
+    step_faults::StepFault,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,6 +114,10 @@ pub enum Kind {
     DeleteRecord,
     /// A user stops replication on the replica under maintenance.
     StopReplica,
+    /// A step of a recovery fails, until all faults are healed at the latest.
+    Step(StepFault),
+    /// The target has no free connection for a replica.
+    Full(Target),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -124,6 +129,8 @@ pub enum When {
     Opening(u64),
     /// This many milliseconds after the first rebuild is persisted as running.
     Rebuild(u64),
+    /// Right after the first epoch row is written to a binary log.
+    EpochWritten,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -144,6 +151,9 @@ pub struct Faults {
     statements: u64,
     /// Value of `Fleet::openings` when fault triggers were last checked.
     openings: u64,
+    /// Whether an epoch row had been written when fault triggers were last checked.
+    epoch_written: bool,
+    pub steps: Vec<StepFault>,
     /// Executor that last began each recovery, by record name.
     pub recoveries: BTreeMap<String, String>,
     /// Time until which a failover counts as justified.
@@ -165,9 +175,12 @@ impl State {
         self.faults.statements += 1;
         let number = self.faults.statements;
         let opened = std::mem::replace(&mut self.faults.openings, self.fleet.openings) < self.fleet.openings;
+        let written = !self.fleet.epochs.is_empty();
+        let first_epoch = written && !std::mem::replace(&mut self.faults.epoch_written, written);
         let due = |fault: &Fault| match fault.when {
             When::At(_) | When::Rebuild(_) => false,
             When::Statement(at) => at == number,
+            When::EpochWritten => first_epoch,
             When::Opening(at) => opened && at == self.fleet.openings,
         };
         let due: Vec<_> = (0..self.faults.plan.len()).filter(|it| due(&self.faults.plan[*it])).collect();
@@ -219,14 +232,16 @@ impl State {
                 (vec![self.target(target)], vec![self.leader()])
             }
             Kind::CutFromOperators { target, .. } | Kind::Isolate(target) => (vec![self.target(target)], all_operators),
-            Kind::CutFromServers(target, _) | Kind::Stall { target, .. } => (vec![self.target(target)], Vec::new()),
+            Kind::CutFromServers(target, _) | Kind::Stall { target, .. } | Kind::Full(target) => {
+                (vec![self.target(target)], Vec::new())
+            }
             Kind::Split(bits) => self.sides(bits),
             Kind::KillLeader | Kind::FreezeLeader | Kind::ApiOutForLeader | Kind::StopLeader => {
                 (Vec::new(), vec![self.leader()])
             }
             Kind::CutOff => ((0..self.fleet.servers.len()).collect(), vec![self.leader()]),
             Kind::KillOperators => (Vec::new(), all_operators),
-            Kind::DeleteRecord | Kind::StopReplica => (Vec::new(), Vec::new()),
+            Kind::DeleteRecord | Kind::StopReplica | Kind::Step(_) => (Vec::new(), Vec::new()),
             Kind::ApiOut | Kind::ApiSlow(_) | Kind::Flaky(_) => (Vec::new(), Vec::new()),
             Kind::WatchesLate(_) | Kind::WatchesReplay | Kind::Force(_) | Kind::SwitchOver(_) => {
                 (Vec::new(), Vec::new())
@@ -287,7 +302,7 @@ impl State {
         (self.api_refuses, self.api_fails, self.watch_loses) = (0, 0, 0);
         self.reconnect(|_| true);
         for server in 0..self.fleet.servers.len() {
-            self.fleet.servers[server].lag_ms = 0;
+            (self.fleet.servers[server].lag_ms, self.fleet.servers[server].full) = (0, false);
             self.repair_applier(server);
             self.fleet.heal_disk(server);
             let delay_ms = self.random.below(500);

@@ -99,6 +99,8 @@ pub struct Fleet {
     pub upstream: Option<Upstream>,
     /// Number of binlog readers.
     pub readers: usize,
+    /// Transactions that Baton wrote: epoch rows and empty commits.
+    pub own: GtidSet,
     pub coverage: Coverage,
 }
 
@@ -128,6 +130,7 @@ impl Fleet {
             broken: None,
             upstream: None,
             readers: 0,
+            own: GtidSet::default(),
             coverage: Coverage::default(),
         }
     }
@@ -201,6 +204,9 @@ impl Fleet {
         let server = &mut self.servers[index];
         server.written += 1;
         let set = one(index, server.written);
+        if !client {
+            self.own = self.own.union(&set);
+        }
         let commit = Commit { set: set.clone(), client, acked_by: BTreeSet::new() };
         if server.disk_stalls {
             server.hung.push((self.now, commit));
@@ -231,6 +237,7 @@ impl Fleet {
         while self.servers[index].waiting.first().is_some_and(|commit| commit.acked_by.len() >= needed) {
             let server = &mut self.servers[index];
             let commit = server.waiting.remove(0);
+            server.ack_proven |= needed > 0;
             server.executed = server.executed.union(&commit.set);
             if commit.client {
                 self.acknowledged = self.acknowledged.union(&commit.set);

@@ -66,6 +66,8 @@ impl State {
             }
             Kind::DeleteRecord => self.delete_record(),
             Kind::StopReplica => self.stop_replica(),
+            Kind::Step(fault) => self.faults.steps.push(fault),
+            Kind::Full(_) => self.fleet.servers[first].full = true,
         }
     }
 
@@ -192,7 +194,8 @@ impl State {
             Kind::WatchesLose(_) => self.watch_loses = 0,
             Kind::SetClock(..) | Kind::KillLeader | Kind::StopLeader | Kind::Stray(_) => {}
             Kind::Force(_) | Kind::SwitchOver(_) => {}
-            Kind::KillOperators | Kind::DeleteRecord | Kind::StopReplica => {}
+            Kind::KillOperators | Kind::DeleteRecord | Kind::StopReplica | Kind::Step(_) => {}
+            Kind::Full(_) => self.fleet.servers[servers[0]].full = false,
         }
         self.fleet.settle();
     }

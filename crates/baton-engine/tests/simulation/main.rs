@@ -23,11 +23,11 @@ mod world;
 
 use baton_core::model::gtid::GtidSet;
 use world::{
-    coverage::{CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT, SOURCE_TESTED, SYNC_DEFERRED},
+    coverage::{ADOPTED, CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT, SOURCE_TESTED, SYNC_DEFERRED},
     run::{self, run},
     scenario::{
         AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, REBUILDS_FROM,
-        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM, ZONED_FROM,
+        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, STEPS_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM, ZONED_FROM,
     },
     sim::State,
     statements::{Response, Statement},
@@ -83,6 +83,7 @@ fn some_seeds_pass() {
         INSTALLATIONS_FROM,
         REBUILDS_FROM,
         UNTUNED_FROM,
+        STEPS_FROM,
     ];
     for first in kinds {
         let summary = sweep::sweep(first..=first + SEEDS / 2, 2);
@@ -94,6 +95,7 @@ fn some_seeds_pass() {
             let range = match *situation {
                 REBUILT | CLONE_INTERRUPTED => REBUILDS_FROM,
                 SOURCE_TESTED | SYNC_DEFERRED => UNTUNED_FROM,
+                ADOPTED => STEPS_FROM,
                 _ => INSTALLATIONS_FROM,
             };
             assert!(first != range || *seeds > 0, "no seed in which {situation}: {summary}");

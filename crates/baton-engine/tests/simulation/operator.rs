@@ -375,7 +375,7 @@ async fn report(ports: Arc<Ports>, mut view: watch::Receiver<Option<ClusterView>
         round += 1;
         if let Some(shown) = shown.filter(|_| leads) {
             ports.show(&shown).await;
-            if shown.recovering.is_none() && shown.writable.value == Some(true) && ports.process.leads(sim.now()) {
+            if shown.recovering.is_none() && shown.primary_accepts_clients() && ports.process.leads(sim.now()) {
                 let newest = view.clone();
                 ports.keep_routed(shown.primary.as_ref(), round.is_multiple_of(ROUTING_ROUNDS), &newest).await;
             }

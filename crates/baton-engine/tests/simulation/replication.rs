@@ -11,6 +11,8 @@ use super::{
 const NO_CONNECTION: u32 = 2003;
 /// MySQL error code of a receiver whose source is in `offline_mode`.
 const OFFLINE: u32 = 3032;
+/// MySQL error code of a receiver whose source has no free connection.
+const TOO_MANY_CONNECTIONS: u32 = 1040;
 
 impl Fleet {
     fn channel(&mut self, index: usize) -> Option<&mut Channel> {
@@ -165,9 +167,9 @@ impl Fleet {
         }
         let found = self.servers[replica].channel.as_ref().is_some_and(|channel| self.finds(channel));
         let there = found && self.arrives(source, replica) && self.arrives(replica, source);
-        let offline = self.servers[source].offline;
+        let (offline, full) = (self.servers[source].offline, self.servers[source].full);
         let Some(channel) = self.channel(replica) else { return };
-        if there && !offline {
+        if there && !offline && !full {
             (channel.receiver, channel.met, channel.acks) = (Receiver::Running, true, acks);
             (channel.receiver_error, channel.beats) = (None, channel.beats + 1);
             channel.generation += 1;
@@ -176,7 +178,8 @@ impl Fleet {
             self.schedule_delivery(replica);
         } else {
             channel.attempts += 1;
-            let code = if there { OFFLINE } else { NO_CONNECTION };
+            let refusal = if offline { OFFLINE } else { TOO_MANY_CONNECTIONS };
+            let code = if there { refusal } else { NO_CONNECTION };
             channel.receiver_error = Some((code, channel.attempts));
             self.after(CONNECT_RETRY_MS, Event::Connect(replica, generation));
         }

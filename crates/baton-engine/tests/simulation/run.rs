@@ -180,6 +180,9 @@ async fn end(sim: &Sim, primary: usize) {
         check::finally(state, primary);
     });
     settle(sim, primary).await;
+    if sim.with(|state| !state.faults.steps.is_empty()) {
+        sim.with(super::sim::State::check_quarantine_has_a_cause);
+    }
     await_recorded_feed(sim).await;
     pause(IDLE_MS).await;
     let before = sim.with(|state| state.api.writes);

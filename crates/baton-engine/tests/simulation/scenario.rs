@@ -14,6 +14,7 @@ use super::{
     server::{Config, Server, addr},
     sim::{OperatorState, START_MS, State},
     statements::following,
+    step_faults,
     targeted::Aim,
 };
 
@@ -52,6 +53,8 @@ pub const INSTALLATIONS_FROM: u64 = 140_000_000;
 pub const REBUILDS_FROM: u64 = 150_000_000;
 /// First seed with rare heartbeats, source tests and deferred syncing. These replace the rebuilds.
 pub const UNTUNED_FROM: u64 = 160_000_000;
+/// First seed in which the steps of one failover or switchover fail or are late. These replace all other faults.
+pub const STEPS_FROM: u64 = 170_000_000;
 
 /// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;
@@ -70,12 +73,14 @@ pub struct Scenario {
 impl Scenario {
     pub fn draw(seed: u64, log: bool) -> Self {
         let mut random = Random::new(seed);
+        // Faults of steps replace those of all other classes.
+        let class = if seed >= STEPS_FROM { 0 } else { seed };
         let aim = (AIMED_FROM..JOBS_FROM).contains(&seed).then(|| Aim::draw(seed - AIMED_FROM, &mut random));
         let servers = aim.as_ref().map_or_else(|| random.pick(&[3, 3, 3, 4, 4, 5]), |aim| aim.servers);
         let operators = random.pick(&[2, 2, 2, 3]);
         let wait_count = random.pick(&[0, 1, 1, 1, 2]).min(u32::try_from(servers).unwrap() - 2);
         // Source tests run only without semi-sync.
-        let wait_count = if seed >= UNTUNED_FROM && !seed.is_multiple_of(3) { 0 } else { wait_count };
+        let wait_count = if class >= UNTUNED_FROM && !seed.is_multiple_of(3) { 0 } else { wait_count };
         let wait_count = aim.as_ref().map_or(wait_count, |aim| aim.wait_count);
         let tier = random.pick(&[Tier::Fast, Tier::Fast, Tier::Standard]);
         let detection = Detection::of(tier, None, false);
@@ -85,54 +90,63 @@ impl Scenario {
         if let Some(aim) = &aim {
             plan.clone_from(&aim.plan);
             Aim::set_up(seed - AIMED_FROM, &mut fleet, &mut policy);
-        } else if seed >= MORE_FROM {
+        } else if class >= MORE_FROM {
             add_more_faults(&mut Random::new(!seed), &mut fleet, &mut policy, &mut plan);
         }
-        if seed >= SEMI_SYNC_FROM {
-            manage_semi_sync(&mut Random::new(seed.rotate_left(32)), wait_count, &mut policy, &mut plan);
-        }
-        if seed >= ERRORS_FROM {
-            add_api_errors(&mut Random::new(!seed.rotate_left(32)), &mut plan);
-        }
-        if seed >= DISCOVERY_FROM {
-            require_discovery(&mut Random::new(seed.rotate_left(16)), &mut fleet, &mut policy);
-        }
-        if seed >= SWITCHED_FROM {
-            switch_over(&mut Random::new(!seed.rotate_left(16)), &mut plan);
-        }
-        if seed >= ZONED_FROM {
-            assign_zones(&mut Random::new(seed.rotate_left(8)), &mut fleet, &mut policy);
-        }
-        if seed >= RULED_FROM {
-            assign_promotion_rules(&mut Random::new(!seed.rotate_left(8)), &fleet, &mut policy, &mut plan);
-        }
+        add_features(class, wait_count, &mut fleet, &mut policy, &mut plan);
         let changes = changes(seed, &mut fleet, &mut policy, &mut plan);
         let long_outage = (INSTALLATIONS_FROM..REBUILDS_FROM).contains(&seed)
             && installation::draw(&mut Random::new(seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan);
-        let rebuilds = match seed {
+        let rebuilds = match class {
             REBUILDS_FROM..UNTUNED_FROM => {
                 Rebuilds::draw(&mut Random::new(!seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan)
             }
             _ => Rebuilds::default(),
         };
-        if seed >= UNTUNED_FROM {
+        if class >= UNTUNED_FROM {
             fleet.untune(&mut Random::new(seed.rotate_left(1)), &mut plan);
+        }
+        if seed >= STEPS_FROM {
+            step_faults::draw(&mut Random::new(!seed), wait_count, &mut policy, &mut plan);
         }
         let mut state = State::new(fleet, Api::new(addr(0)), operators, Faults::planned(plan), random, log);
         (state.changes, state.long_outage, state.rebuilds) = (changes, long_outage, rebuilds);
         state.block_ms = policy.failover.block_ms;
-        state.bare_wipes = seed >= BARE_FROM;
+        state.bare_wipes = class >= BARE_FROM;
         if seed >= JOBS_FROM {
             policy.failover.by_job = state.random.chance(50);
             state.jobs = Some(policy.clone());
             state.operators.push(OperatorState::default());
         }
-        state.ends_healthy = aim.is_some_and(|aim| aim.ends_healthy) || state.changes.no_other_faults;
+        state.ends_healthy =
+            aim.is_some_and(|aim| aim.ends_healthy) || state.changes.no_other_faults || seed >= STEPS_FROM;
         schedule(&mut state);
         let faults = state.faults.plan.clone();
         state.log_event(|| format!("seed {seed}: {servers} servers, {operators} operators, W {wait_count}, {tier:?}"));
         faults.iter().for_each(|fault| state.log_event(|| format!("planned: {fault:?}")));
         Self { operators, policy, state }
+    }
+}
+
+/// Adds the features and faults that every seed has from some seed on.
+fn add_features(seed: u64, wait_count: u32, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
+    if seed >= SEMI_SYNC_FROM {
+        manage_semi_sync(&mut Random::new(seed.rotate_left(32)), wait_count, policy, plan);
+    }
+    if seed >= ERRORS_FROM {
+        add_api_errors(&mut Random::new(!seed.rotate_left(32)), plan);
+    }
+    if seed >= DISCOVERY_FROM {
+        require_discovery(&mut Random::new(seed.rotate_left(16)), fleet, policy);
+    }
+    if seed >= SWITCHED_FROM {
+        switch_over(&mut Random::new(!seed.rotate_left(16)), plan);
+    }
+    if seed >= ZONED_FROM {
+        assign_zones(&mut Random::new(seed.rotate_left(8)), fleet, policy);
+    }
+    if seed >= RULED_FROM {
+        assign_promotion_rules(&mut Random::new(!seed.rotate_left(8)), fleet, policy, plan);
     }
 }
 

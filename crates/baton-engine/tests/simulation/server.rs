@@ -175,6 +175,10 @@ pub struct Server {
     pub clone: Option<CloneJob>,
     pub source_test: Option<observation::SourceTest>,
     pub sync_deferred: bool,
+    /// Whether the server turns replicas away with error 1040.
+    pub full: bool,
+    /// Whether a commit has got its semi-sync ACKs since the promotion lock was last taken.
+    pub ack_proven: bool,
 }
 
 impl Server {
@@ -224,6 +228,8 @@ impl Server {
             clone: None,
             source_test: None,
             sync_deferred: false,
+            full: false,
+            ack_proven: false,
         }
     }
 

@@ -18,7 +18,7 @@ use super::{
     feed::Change,
     fleet::Fleet,
     mariadb,
-    server::{Channel, Server, Session, uuid},
+    server::{Channel, Commit, Server, Session, uuid},
     untuned::Temporary,
 };
 
@@ -62,6 +62,10 @@ pub enum Statement {
     WriteEpoch(Epoch),
     /// Commits a transaction that changes nothing but is written to the binary log.
     EmptyCommit,
+    /// Commits an empty transaction for each of these GTIDs.
+    InjectEmpty(GtidSet),
+    /// Raises `max_connections`.
+    AllowConnections,
     Unfence,
     GiveClaimBack,
     ForgetSource,
@@ -126,6 +130,8 @@ impl Fleet {
             Statement::ForgetSource | Statement::ChangeSource(..) => self.change_source(index, statement),
             Statement::WriteEpoch(epoch) => self.write_epoch(index, *epoch, since > 0),
             Statement::EmptyCommit => self.empty_commit(index, session),
+            Statement::InjectEmpty(set) => self.inject_empty(index, set),
+            Statement::AllowConnections => self.done(|fleet| fleet.servers[index].full = false),
             Statement::SemiSyncReplica(on) => {
                 self.servers[index].replica_side = *on;
                 Response::Done
@@ -290,6 +296,18 @@ impl Fleet {
         Response::Wait
     }
 
+    /// Commits the GTIDs of `set` that the server lacks. They wait for semi-sync ACKs like any other commit.
+    fn inject_empty(&mut self, index: usize, set: &GtidSet) -> Response {
+        let missing = set.subtract(&self.servers[index].log());
+        if !missing.is_empty() {
+            self.coverage.adopted = true;
+            self.servers[index].waiting.push(Commit { set: missing, client: false, acked_by: Default::default() });
+            self.release(index);
+            self.spread(index);
+        }
+        if self.servers[index].executed.contains(set) { Response::Done } else { Response::Wait }
+    }
+
     fn claim(&mut self, index: usize, session: u64, statement: &Statement) -> Response {
         let now = self.now;
         let newest = self.newest_epoch(index);
@@ -314,7 +332,7 @@ impl Fleet {
                 if let Some(holder) = server.lock.filter(|holder| *holder != session) {
                     server.sessions.remove(&holder);
                 }
-                server.lock = Some(session);
+                (server.lock, server.ack_proven) = (Some(session), false);
             }
             Statement::Mark => own.mark = clock,
             Statement::NoteDeadline(valid_ms) => own.deadline = Some(own.mark + i64::try_from(*valid_ms).unwrap()),

@@ -33,6 +33,7 @@ pub mod scenario;
 pub mod server;
 pub mod sim;
 pub mod statements;
+pub mod step_faults;
 pub mod sweep;
 pub mod targeted;
 pub mod unanswered;

@@ -91,10 +91,7 @@ impl Source {
     pub async fn follow(mut self, have: &GtidSet) -> Result<Follower, SessionError> {
         self.0.query("SET @source_heartbeat_period", binlog::HEARTBEATS, 0, QUERY_MS).await?;
         let text = have.to_string();
-        let sids: Result<Vec<Sid<'_>>, _> = text.split(',').filter(|it| !it.is_empty()).map(str::parse).collect();
-        let id = FOLLOWER_ID + u32::try_from(RandomState::new().hash_one(()) % FOLLOWERS).unwrap_or_default();
-        let request =
-            BinlogStreamRequest::new(id).with_gtid().with_gtid_set(sids.map_err(|error| unusable(&error.to_string()))?);
+        let request = BinlogStreamRequest::new(random_id()).with_gtid().with_gtid_set(sids(&text)?);
         Ok(Follower { stream: self.0.dump(request, STEP_MS).await?, splitter: Splitter::default() })
     }
 }
@@ -128,6 +125,17 @@ impl Follower {
         let piece = timeout(Duration::from_millis(PIECE_MS), read).await;
         piece.unwrap_or_else(|_| Err(SessionError::silent("the binary log dump request", PIECE_MS)))
     }
+}
+
+/// Returns a server ID for one reader of a binary log.
+pub(super) fn random_id() -> u32 {
+    FOLLOWER_ID + u32::try_from(RandomState::new().hash_one(()) % FOLLOWERS).unwrap_or_default()
+}
+
+/// Converts the text of a GTID set to the form of a dump request.
+pub(super) fn sids(set: &str) -> Result<Vec<Sid<'_>>, SessionError> {
+    let sids = set.split(',').filter(|it| !it.is_empty()).map(str::parse::<Sid<'_>>);
+    sids.map(|sid| sid.map_err(|error| unusable(&error.to_string()))).collect()
 }
 
 fn unusable(why: &str) -> SessionError {

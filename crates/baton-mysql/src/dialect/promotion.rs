@@ -154,6 +154,9 @@ pub const EPOCH_TABLE_LOCK: &str = "SELECT GET_LOCK('baton.epochs', 0) AS answer
 /// Selects the highest epoch stored on the server.
 pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 
+/// Creates Baton's schema. The statement is written to the binary log even if the schema exists.
+pub(crate) const CREATE_SCHEMA: &str = "CREATE DATABASE IF NOT EXISTS baton";
+
 /// Creates the epoch table.
 ///
 /// `binlog-do-db` and `replicate-do-db` filter a statement by the session's default schema, and pass it if there is
@@ -161,7 +164,7 @@ pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 #[must_use]
 pub fn create_epoch_table() -> [&'static str; 2] {
     [
-        "CREATE DATABASE IF NOT EXISTS baton",
+        CREATE_SCHEMA,
         "USE baton; CREATE TABLE IF NOT EXISTS baton.epoch (epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY, \
          server_uuid VARCHAR(64) NOT NULL, old_primary VARCHAR(300) NOT NULL, written_at DATETIME NOT NULL) ENGINE = InnoDB",
     ]

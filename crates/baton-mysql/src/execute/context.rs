@@ -148,6 +148,8 @@ impl ActionContext<'_> {
             Action::RemoveSourceTest => self.remove_source_test().await?,
             Action::DeferBinlogSync => self.execute("SET GLOBAL sync_binlog", &binlog_sync::defer()).await?,
             Action::RestoreBinlogSync => self.execute("SET GLOBAL sync_binlog", &binlog_sync::restore()).await?,
+            Action::AdoptOwnTransactions { from, set } => Box::pin(self.adopt_own_transactions(from, set)).await?,
+            Action::SkipOwnDuplicate { executed } => Box::pin(self.skip_own_duplicate(executed)).await?,
             Action::DelayReplication { seconds } => self.delay(*seconds).await?,
             Action::EnforceReplicationSettings { heartbeat_ms, net_timeout_s } => {
                 self.enforce_settings(*heartbeat_ms, *net_timeout_s).await?;

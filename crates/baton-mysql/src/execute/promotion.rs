@@ -12,7 +12,7 @@ use mysql_async::Row;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    PromotionLock,
+    PromotionLock, connect,
     context::{ActionContext, Failed, refused},
     remaining_ms,
 };
@@ -20,7 +20,7 @@ use crate::{
     dialect::{
         change::{self, Threads},
         probe::PROCESSES,
-        promotion,
+        promotion, semi_sync,
     },
     error::SessionError,
     probe::processes::Process,
@@ -98,8 +98,11 @@ impl ActionContext<'_> {
         let holder = holder.first().map(Named);
         let id: Option<u64> = holder.as_ref().and_then(|row| row.number(&["id"]));
         let me: Option<u64> = holder.as_ref().and_then(|row| row.number(&["me"]));
-        if let Some(id) = id.filter(|id| Some(*id) != me) {
-            self.kill(&[id]).await?;
+        match id {
+            // A lock that is taken twice would have to be released twice.
+            Some(holder) if Some(holder) == me => return self.store_deadline(valid_ms).await,
+            Some(id) => self.kill(&[id]).await?,
+            None => {}
         }
         let locked = self.query("GET_LOCK('baton.claim')", promotion::LOCK).await?;
         if locked.first().and_then(|row| Named(row).number::<u8>(&["locked"])) != Some(1) {
@@ -174,7 +177,8 @@ impl ActionContext<'_> {
     /// Stops replication, turns `super_read_only` off, inserts the epoch row, and removes the replication source.
     /// `read_only` stays on, so clients still cannot write.
     ///
-    /// With semi-sync the commit waits for an ACK, so its success proves that a semi-sync replica is connected.
+    /// With semi-sync the commit waits for an ACK, so its success proves that a semi-sync replica is connected. If an
+    /// earlier attempt has written the row, another commit gives that proof.
     pub(super) async fn write_epoch(
         &mut self,
         epoch: Epoch,
@@ -195,7 +199,14 @@ impl ActionContext<'_> {
         }
         // A primary that is only being made writable again keeps any channels that a user configured on it.
         let resets = old_primary != Some(self.addr);
-        if newest == Some(epoch.0) && epoch.0 > 0 {
+        let until = self.until.min(Instant::now() + Duration::from_millis(wait_ms));
+        let source = observed.semi_sync.source.as_ref().filter(|source| source.enabled);
+        let written = newest == Some(epoch.0) && epoch.0 > 0;
+        // A row that still waits gets no ACK from a replica that has reconnected since. The next commit's ACK covers it.
+        if source.is_some_and(|source| written || source.waiting > 0) {
+            self.request_ack(epoch, written, until).await?;
+        }
+        if written {
             return if resets { self.try_reset_replica(epoch).await } else { Ok(()) };
         }
         if let Some(reason) = self.epoch_would_not_replicate() {
@@ -209,8 +220,25 @@ impl ActionContext<'_> {
         if newest.is_none() {
             texts.splice(0..0, promotion::create_epoch_table().map(str::to_owned));
         }
+        self.commit_as_writer(epoch, texts, until).await?;
+        if resets { self.try_reset_replica(epoch).await } else { Ok(()) }
+    }
+
+    /// Commits a statement that changes no data, and so waits for a semi-sync ACK. `written` is whether the epoch row has
+    /// been committed.
+    async fn request_ack(&mut self, epoch: Epoch, written: bool, until: Instant) -> Result<(), Failed> {
+        // The statement for MariaDB would block behind an epoch write that still waits.
+        let text = semi_sync::empty_commit(self.version()).or(written.then_some(promotion::CREATE_SCHEMA));
+        let Some(text) = text.filter(|_| self.inventory().restricted_applier().is_none()) else { return Ok(()) };
+        if self.empty_commit_is_pending(text).await? {
+            return Err(Failed::Precondition("an earlier commit still waits for a semi-sync ACK".to_owned()));
+        }
+        self.commit_as_writer(epoch, vec![text.to_owned()], until).await
+    }
+
+    /// Executes statements that commit in the writer session, as long as the promotion lock is held.
+    async fn commit_as_writer(&mut self, epoch: Epoch, mut texts: Vec<String>, until: Instant) -> Result<(), Failed> {
         self.check_promotion_lock().await?;
-        let until = self.until.min(Instant::now() + Duration::from_millis(wait_ms));
         if let Some(first) = texts.first_mut() {
             *first = format!("{}; {first}", promotion::mark(epoch));
         }
@@ -227,7 +255,7 @@ impl ActionContext<'_> {
             written => written?,
         }
         self.slot.writer = Some(writer);
-        if resets { self.try_reset_replica(epoch).await } else { Ok(()) }
+        Ok(())
     }
 
     /// Returns the reason why the epoch row could break replication on a replica, if there is one.
@@ -353,9 +381,7 @@ impl ActionContext<'_> {
     }
 
     async fn connect_writer(&self, epoch: Epoch) -> Result<Session, SessionError> {
-        let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
-        let program = format!("baton/epoch={epoch}");
-        Session::connect(self.addr, self.options, &self.slot.known, &program, budget_ms).await
+        connect(self.addr, self.options, &self.slot.known, &format!("baton/epoch={epoch}"), self.until).await
     }
 
     /// Fails unless this session still holds the promotion lock and its deadline has not passed. A later promotion

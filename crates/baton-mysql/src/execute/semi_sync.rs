@@ -117,10 +117,7 @@ impl ActionContext<'_> {
                  {server} might fail to apply it"
             )));
         }
-        let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
-        let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
-        let newest = |of: &dyn Fn(&Process) -> bool| processes.iter().filter(|one| of(one)).map(|one| one.id).max();
-        if newest(&|process| process.is_running(text)) > newest(&Process::dumps) {
+        if self.empty_commit_is_pending(text).await? {
             return Ok(());
         }
         let until = self.until.min(Instant::now() + EMPTY_COMMIT_WAIT);
@@ -129,6 +126,14 @@ impl ActionContext<'_> {
         session.change("the empty commit that requests a semi-sync ACK", text, until).await.map_err(Failed::Writer)?;
         session.close().await;
         Ok(())
+    }
+
+    /// Checks whether the statement `text` is running in a session that connected after the newest replica did.
+    pub(super) async fn empty_commit_is_pending(&mut self, text: &str) -> Result<bool, Failed> {
+        let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
+        let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
+        let newest = |of: &dyn Fn(&Process) -> bool| processes.iter().filter(|one| of(one)).map(|one| one.id).max();
+        Ok(newest(&|process| process.is_running(text)) > newest(&Process::dumps))
     }
 
     /// Waits up to a second for the receivers to connect. A timeout is not an error.

@@ -243,7 +243,7 @@ impl StatusReporter {
         if self.failed.as_ref().is_some_and(|(_, at)| at.elapsed() < ROUTING_RETRY) {
             return;
         }
-        let primary = view.primary.as_ref().filter(|_| view.writable.value == Some(true));
+        let primary = view.primary.as_ref().filter(|_| view.primary_accepts_clients());
         let newest = engine.map(|engine| engine.view.clone());
         let still_primary = move || {
             let view = newest.as_ref().map(|newest| newest.borrow());

@@ -8,7 +8,9 @@ use super::{
     Phase, Recovery, StepRecord,
     machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
     member::FAILURES_MAX,
+    own_transactions::LateRollback,
     promote::source_side_off,
+    select::replaced_choice_step,
 };
 use crate::{
     model::{
@@ -30,6 +32,9 @@ impl Machine {
         let fences = self.in_flight.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
         if fences && self.forced.is_none() {
             // Wait for the fence in flight. Its result determines whether the old primary must be made writable again.
+            return;
+        }
+        if self.roll_back_late(&reason, gate, effects) {
             return;
         }
         if !self.chosen_servers_unwritten() && holds(Rule::OpenedStays) {
@@ -65,6 +70,31 @@ impl Machine {
                 self.record.new_primary.take().filter(|_| begun || !self.record.cause.is_switchover());
             self.enter_restoring(phase, gate, effects);
         }
+    }
+
+    /// Rolls back a switchover that is past its point of no return and cannot continue for `reason`, if that is safe.
+    /// Returns whether the rollback has begun or is being prepared.
+    pub(super) fn roll_back_late(&mut self, reason: &str, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        if self.stage != Stage::Fence || !self.past_point_of_no_return() {
+            return false;
+        }
+        let rollback = self.prepare_late_rollback(gate, effects);
+        if rollback == LateRollback::Allowed {
+            self.forced.iter_mut().for_each(|forced| forced.rolls_back_late = true);
+            let failure = self.record.new_primary.as_ref().and_then(|chosen| self.selection.rejected.get(chosen));
+            let reason = failure.map_or_else(|| reason.to_owned(), |failure| format!("{failure}; {reason}"));
+            // The next executor must know that this server may have an epoch row.
+            if let Some(chosen) = self.record.new_primary.clone() {
+                self.record.steps.insert(0, replaced_choice_step(chosen, self.elapsed(gate)));
+            }
+            self.abort(Phase::Failed, reason, gate, effects);
+        }
+        rollback != LateRollback::Impossible
+    }
+
+    /// Checks whether a switchover is being rolled back although the epoch write was sent.
+    pub(super) fn rolls_back_late(&self) -> bool {
+        self.forced.as_ref().is_some_and(|forced| forced.rolls_back_late)
     }
 
     pub(super) fn enter_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
@@ -107,13 +137,15 @@ impl Machine {
         let probe = member.and_then(|member| member.probe.as_ref());
         // The promotion enabled the source side of semi-sync, which would now block the applier (M10). Leave it on if
         // an epoch write may be waiting, because disabling it would commit that row (M2).
-        let waits = probe
-            .filter(|probe| source_side_on(probe) && !probe.settings.writable() && !self.may_have_sent_epoch(addr));
+        let row_may_wait = self.may_have_sent_epoch(addr) && !self.rolls_back_late();
+        let waits = probe.filter(|probe| source_side_on(probe) && !probe.settings.writable() && !row_may_wait);
         if let Some(probe) = waits {
             return (source_side_off(probe), ACTION_MS);
         }
         let back = probe.is_some_and(|probe| {
-            (self.is_repointed(probe) || self.points_at_former_addr(probe))
+            // The epoch write removes the channel.
+            let reset = probe.channels.is_empty() && self.rolls_back_late();
+            (reset || self.is_repointed(probe) || self.points_at_former_addr(probe))
                 && self.errant_transactions(probe).is_empty()
         });
         if !back && self.applier_stopped_by_promotion(addr) {

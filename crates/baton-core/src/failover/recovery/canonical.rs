@@ -64,8 +64,13 @@ impl Machine {
                 *set = GtidSet::default();
             }
         }
+        // These only lengthen timeouts and pace retries, and the model lets any action time out at any moment.
+        self.timeouts.clear();
+        self.ack_wait.restart();
+        self.selection.adopt_at = self.selection.adopt_at.max(now);
         self.selection.rejected.values_mut().for_each(String::clear);
-        self.members.values_mut().for_each(|member| member.forget(now));
+        let promoting = self.record.new_primary.as_ref().filter(|_| self.stage == Stage::Promote);
+        self.members.iter_mut().for_each(|(addr, member)| member.forget(now, Some(addr) == promoting));
         if matches!(self.stage, Stage::Route | Stage::Complete | Stage::Done) {
             // Candidate selection is over, so its state no longer matters.
             (self.old.before_failure, self.old.writable, self.persisted.choice) = (None, None, None);
@@ -76,7 +81,7 @@ impl Machine {
             self.members.clear();
         }
         let probes = self.old.before_failure.iter_mut().chain(&mut self.old.writable).chain(&mut self.old.read_only);
-        probes.for_each(|probe| probe.forget(now));
+        probes.for_each(|probe| probe.forget(now, false));
         // An expired delay before the next candidate selection is equivalent to no delay.
         self.selection.retry = self.selection.retry.filter(|(_, until)| *until > now);
     }
@@ -88,7 +93,7 @@ impl Machine {
             &mut self.clock.progress_at,
             &mut self.clock.retry_at,
         ];
-        times.push(&mut self.routing.retry_at);
+        times.extend([&mut self.routing.retry_at, &mut self.selection.adopt_at]);
         times.extend(&mut self.persisted.retry_at);
         times.extend(self.in_flight.values_mut().map(|(_, started)| started));
         let probes = self.members.values_mut().filter_map(|member| member.probe.as_mut());
@@ -101,19 +106,21 @@ impl Machine {
 }
 
 impl Member {
-    fn forget(&mut self, now: Mono) {
+    fn forget(&mut self, now: Mono, promoting: bool) {
         self.failures = self.failures.min(FAILURES_MAX);
+        // The first only delays the rejection of a server, and the second matters only in a switchover.
+        (self.responded, self.changes.unfence_sent) = (false, false);
         self.error.iter_mut().for_each(|error| error.message.clear());
-        self.probe.iter_mut().for_each(|probe| probe.forget(now));
+        self.probe.iter_mut().for_each(|probe| probe.forget(now, promoting));
     }
 }
 
 impl Observation {
-    /// Drops the probe's timing and its semi-sync client count. A stored probe is compared only with newer ones, and
-    /// the semi-sync replicas were counted before the recovery began.
-    fn forget(&mut self, now: Mono) {
+    /// Drops the probe's timing, because a stored probe is compared only with newer ones. The count of semi-sync clients
+    /// matters only on the server that is being promoted.
+    fn forget(&mut self, now: Mono, promoting: bool) {
         (self.at, self.took_ms) = (now, 0);
-        self.semi_sync.source.iter_mut().for_each(|source| source.clients = 0);
+        self.semi_sync.source.iter_mut().filter(|_| !promoting).for_each(|source| source.clients = 0);
     }
 }
 

@@ -8,7 +8,7 @@ use super::{
 use crate::model::{
     action::{Action, ActionError},
     id::ServerAddr,
-    observation::{ApplyRate, Observation},
+    observation::{ApplyRate, FailureKind, Observation},
     snapshot::lost_transactions::LostTransactions,
     time::Mono,
 };
@@ -27,6 +27,8 @@ impl Machine {
         if self.stage == Stage::Reopen {
             self.check_objection(server, probe);
         }
+        self.note_connect_error(server, probe);
+        self.members.get_mut(server).into_iter().for_each(|member| member.responded = true);
         if probe.channels.iter().any(|channel| self.is_catch_up_channel(server, channel)) {
             return;
         }
@@ -73,6 +75,10 @@ impl Machine {
             outcome,
         };
         self.record.note_attempt(step, result.as_ref().err());
+        if result.as_ref().is_err_and(|error| error.contact() == Some(FailureKind::Silent)) {
+            *self.timeouts.entry(server.clone()).or_default() += 1;
+        }
+        self.note_adoption(gate, server, &action, result.as_ref().err());
         if *server == self.record.old_primary {
             self.on_old_acted(gate, &action, result);
             return;
@@ -109,7 +115,9 @@ impl Machine {
                 member.on_action_succeeded(action, probe, new_primary.as_ref());
             }
             Err(error) => {
-                member.error = Some(LastError { message: error.to_string(), server_down: error.found_no_process() });
+                let (server_down, server_full) =
+                    (error.found_no_process(), error.contact() == Some(FailureKind::Saturated));
+                member.error = Some(LastError { message: error.to_string(), server_down, server_full });
                 member.link.exemption.abandon_check();
                 member.failures = member.failures.saturating_add(1);
             }
@@ -117,7 +125,7 @@ impl Machine {
         if let Some(reopen) = self.reopen.attempt.as_mut().filter(|_| result.is_ok()) {
             reopen.done.insert((server.clone(), action.name()));
         }
-        self.track_early_lock(server, action, began, result.as_ref().err());
+        self.track_early_lock(gate, server, (action, began), result.as_ref().err());
         if result.is_ok() {
             self.note_early_repoint(server, action);
         }

@@ -131,7 +131,7 @@ impl Machine {
     /// Checks whether commits on `server`, a server that may have been made writable, need more ACKs than the replicas
     /// that are still running can send. Fencing the old primary does not prove this, because other replicas may send
     /// ACKs to `server`.
-    fn cannot_get_acks(&self, server: &ServerAddr, member: &Member) -> bool {
+    pub(super) fn cannot_get_acks(&self, server: &ServerAddr, member: &Member) -> bool {
         // `may_have_writes` holds for every replica after a takeover: the previous executor may have repointed any of
         // them after its last write to the `MysqlFailover` record.
         let may = |addr: &ServerAddr, other: &Member| {
@@ -159,6 +159,9 @@ impl Machine {
     /// transaction with its UUID that the old primary lacks. All servers are checked, because a commit that waits for
     /// an ACK is visible only on the semi-sync replicas.
     pub(super) fn chosen_servers_unwritten(&self) -> bool {
+        if self.rolls_back_late() {
+            return true;
+        }
         let old = self.old.writable.as_ref().map(|old| &old.executed).or_else(|| self.old_set());
         let old = old.cloned().unwrap_or_default();
         let writable_at_takeover = self.forced.as_ref().and_then(|forced| forced.writable_at_takeover);
@@ -225,6 +228,9 @@ impl Machine {
                 let reason = "the old primary is back with all its transactions and stays the primary, because too few \
                               replicas respond for a safe failover";
                 self.abort(Phase::Failed, reason.to_owned(), gate, effects);
+                return;
+            }
+            if waited && self.old_is_fenced() && self.roll_back_late("too few replicas respond", gate, effects) {
                 return;
             }
             self.report_fence_blocked(stopped, gate, effects);

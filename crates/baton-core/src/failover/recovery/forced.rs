@@ -52,6 +52,8 @@ pub(super) struct Forced {
     /// the epoch write, the point of no return. Until then the old primary may have to be made writable again while the
     /// record cannot be updated.
     pub(super) detached_at: Option<u64>,
+    /// The switchover is being rolled back although the epoch write was sent, because no client can have written.
+    pub(super) rolls_back_late: bool,
     /// Error of the last action on the old primary, or another reason to abort the switchover.
     pub(super) error: Option<String>,
 }
@@ -85,6 +87,7 @@ impl Forced {
             write_stop: WriteStop::Finished,
             blocked_since: None,
             detached_at: None,
+            rolls_back_late: false,
             error: None,
         })
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Cause, FailedRole, Phase, Recovery, Timings,
+    ack_wait::AckWait,
     forced::Forced,
     job::Handoff,
     machine::{Clock, Machine, Stage},
@@ -205,6 +206,7 @@ impl Machine {
         };
         let reopen = Reopening {
             attempt: None,
+            abort_reason: None,
             // An aborted recovery restores the old primary's previous semi-sync wait count instead of using the
             // persisted semi-sync membership.
             membership: reopen::persisted_membership(snapshot, policy, &record.old_primary).filter(|_| reopens),
@@ -225,6 +227,8 @@ impl Machine {
             members,
             former_addrs: BTreeSet::new(),
             in_flight: BTreeMap::new(),
+            timeouts: BTreeMap::new(),
+            ack_wait: AckWait::default(),
             selection: Selection::default(),
             promotion: Promotion::default(),
             routing: Routing::new(now),

@@ -18,8 +18,8 @@
 //! | Stage | Module | Work |
 //! | --- | --- | --- |
 //! | Begin | `persist` | creates the record and acquires its epoch |
-//! | Fence | `fence`, `select`; `forced`, `switchover` | stops the receivers and chooses the new primary |
-//! | Promote | `promote`, `catch_up`, `semi_sync` | relay log, lock, semi-sync, epoch row, then `Action::Unfence` |
+//! | Fence | `fence`, `select`, `own_transactions`; `forced`, `switchover` | stops the receivers and chooses the new primary |
+//! | Promote | `promote`, `catch_up`, `semi_sync`, `ack_wait` | relay log, lock, semi-sync, epoch row, then `Action::Unfence` |
 //! | Route | `route` | routes clients to the new primary |
 //! | Complete | `complete`, `repoint` | repoints the remaining replicas |
 //! | Reopen | `reopen` | makes the old primary writable again |
@@ -29,8 +29,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Phase, Recovery, Stored, forced::Forced, job::Handoff, member::Member, old_primary::OldPrimaryState,
-    persist::Persisted, promote::Promotion, reopen::Reopening, route::Routing, select::Selection,
+    Phase, Recovery, Stored, ack_wait::AckWait, forced::Forced, job::Handoff, member::Member,
+    old_primary::OldPrimaryState, persist::Persisted, promote::Promotion, reopen::Reopening, route::Routing,
+    select::Selection,
 };
 use crate::model::{
     action::{Action, ActionError},
@@ -41,8 +42,10 @@ use crate::model::{
     time::Mono,
 };
 
-/// Timeout of an ordinary action on a server, in milliseconds.
+/// Timeout of an ordinary action on a server, in milliseconds. It grows on a server whose actions keep timing out.
 pub(super) const ACTION_MS: u64 = 1000;
+/// Largest factor by which the timeout of an action grows.
+const TIMEOUT_FACTOR_MAX: u64 = 4;
 /// Delay before a failed action, routing change or record write is retried, in milliseconds.
 pub(super) const RETRY_MS: u64 = 300;
 /// Safety margin before the end of leadership, in milliseconds. An irrevocable action must start at least this long
@@ -145,10 +148,13 @@ pub struct Machine {
     pub(super) former_addrs: BTreeSet<ServerAddr>,
     /// Action in flight on each server, with its start time.
     pub(super) in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
+    /// Number of actions that have timed out on each server.
+    pub(super) timeouts: BTreeMap<ServerAddr, u64>,
     /// Set if the old primary may be alive: in a forced failover, a switchover, or a failover for stalled commits.
     pub(super) forced: Option<Forced>,
     pub(super) selection: Selection,
     pub(super) promotion: Promotion,
+    pub(super) ack_wait: AckWait,
     pub(super) routing: Routing,
     pub(super) persisted: Persisted,
     pub(super) reopen: Reopening,
@@ -279,8 +285,22 @@ impl Machine {
             }
             member.note_sent(&action);
         }
+        let timeout_ms = self.grown_timeout(gate, server, &action, timeout_ms);
         self.in_flight.insert(server.clone(), (action.clone(), gate.now));
         effects.push(Effect::Act(server.clone(), action, timeout_ms));
+    }
+
+    /// Returns the factor by which timeouts on `server` have grown. It rises with every second timeout.
+    pub(super) fn timeout_factor(&self, server: &ServerAddr) -> u64 {
+        (1 + self.timeouts.get(server).copied().unwrap_or_default() / 2).min(TIMEOUT_FACTOR_MAX)
+    }
+
+    /// Returns the timeout of `action` on a server that may be slow. It never grows beyond leadership, nor for the write
+    /// block of a switchover, during which clients wait.
+    fn grown_timeout(&self, gate: Gate, server: &ServerAddr, action: &Action, timeout_ms: u64) -> u64 {
+        let factor = if *action == Action::BlockWrites { 1 } else { self.timeout_factor(server) };
+        let lease_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
+        timeout_ms.saturating_mul(factor).min(lease_ms).max(timeout_ms)
     }
 
     pub(super) fn enter(&mut self, stage: Stage, phase: Phase, gate: Gate) {
@@ -289,6 +309,7 @@ impl Machine {
         self.clock.stage_since = gate.now;
         self.clock.progress_at = gate.now;
         self.clock.retry_at = gate.now;
+        self.ack_wait.restart();
     }
 
     /// Returns the milliseconds since the first sign of the failure.

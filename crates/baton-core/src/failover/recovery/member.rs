@@ -7,7 +7,7 @@ use crate::{
     model::{
         action::Action,
         id::ServerAddr,
-        observation::{Channel, Observation, Receiver},
+        observation::{Channel, Observation, Receiver, ThreadError},
         snapshot::{Snapshot, lost_transactions::LostTransactions},
         time::Mono,
     },
@@ -39,6 +39,12 @@ pub(super) struct Member {
     /// The server gets no further chance if its promotion is rejected: it has had its second one, or its applier was
     /// stuck.
     pub(super) last_chance: bool,
+    /// The server's promotion was rejected for a cause that may pass, such as a timeout. It gets further chances.
+    pub(super) retriable: bool,
+    /// A periodic probe has succeeded since the last action was sent to the server.
+    pub(super) responded: bool,
+    /// Error with which the receiver fails to connect to the server that is being made writable.
+    pub(super) connect_error: Option<ThreadError>,
 }
 
 /// The known state of a replica's receivers. The fields are independent: a replica that was stopped and then repointed
@@ -95,6 +101,8 @@ pub(super) struct Changes {
     pub(super) promotion: PromotionWrites,
     /// This recovery may have made the server writable.
     pub(super) maybe_writable: bool,
+    /// This executor sent the statement that makes the server writable. Unlike `maybe_writable`, it is never cleared.
+    pub(super) unfence_sent: bool,
     /// This recovery fenced the server, so `offline_mode` is on.
     pub(super) fenced: bool,
     /// This executor tried to defer the syncing of the server's binary log.
@@ -119,6 +127,8 @@ pub(super) struct LastError {
     pub(super) message: String,
     /// The connection was refused, so no mysqld is running there.
     pub(super) server_down: bool,
+    /// The server has no free connection.
+    pub(super) server_full: bool,
 }
 
 impl Member {
@@ -210,10 +220,15 @@ impl Member {
 
     /// Records the changes that `action` may make, before it is sent.
     pub(super) fn note_sent(&mut self, action: &Action) {
+        self.responded = false;
+        if matches!(action, Action::Repoint { .. } | Action::StopReceiver | Action::RestartReceiver) {
+            self.connect_error = None;
+        }
         let changes = &mut self.changes;
         changes.needs_restore |= matches!(action, Action::StopReceiver | Action::Join { .. }) && !self.in_maintenance;
         changes.repointed |= matches!(action, Action::Repoint { .. } | Action::Join { .. });
         changes.maybe_writable |= *action == Action::Unfence;
+        changes.unfence_sent |= *action == Action::Unfence;
         changes.sync_deferred |= *action == Action::DeferBinlogSync;
         changes.promotion = changes.promotion.max(match action {
             Action::WriteEpoch { .. } => PromotionWrites::EpochSent,
@@ -241,7 +256,7 @@ impl Member {
                 if !self.link.stopped {
                     let message =
                         "another client restarted the receiver thread after STOP REPLICA IO_THREAD".to_owned();
-                    self.error = Some(LastError { message, server_down: false });
+                    self.error = Some(LastError { message, server_down: false, server_full: false });
                 }
             }
             Action::StartReceiver => (self.link.stopped, self.changes.needs_restore) = (false, false),

@@ -4,6 +4,7 @@
 use super::{
     forced::WriteStop,
     machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
+    reopen::ReopenStep,
 };
 use crate::model::{
     action::{Action, ActionError},
@@ -103,7 +104,8 @@ impl Machine {
 
     /// Handles the result of an action on the old primary.
     pub(super) fn on_old_acted(&mut self, gate: Gate, action: &Action, result: Result<Box<Observation>, ActionError>) {
-        if *action == Action::Look {
+        let awaits_acks = self.reopen.attempt.as_ref().is_some_and(|attempt| attempt.step == ReopenStep::Epoch);
+        if *action == Action::Look && !awaits_acks {
             self.on_old_probed_after_takeover(result);
             return;
         }
@@ -136,7 +138,9 @@ impl Machine {
             forced.write_stop = WriteStop::Draining(set, gate.now);
         }
         if let Some(probe) = probe {
-            forced.fenced_at = matches!(action, Action::Fence | Action::BlockWrites).then_some(probe.at);
+            if !matches!(action, Action::AdoptOwnTransactions { .. } | Action::SemiSyncSource { .. }) {
+                forced.fenced_at = matches!(action, Action::Fence | Action::BlockWrites).then_some(probe.at);
+            }
             forced.after = Some(*probe);
             self.old.writable = None;
         }

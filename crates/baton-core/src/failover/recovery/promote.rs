@@ -1,7 +1,7 @@
 //! Promotion of the chosen server to a writable primary.
 //!
-//! With semi-sync, the first semi-sync replicas are repointed in parallel. If the chosen server keeps failing, the
-//! recovery returns to fencing and chooses another.
+//! With semi-sync, the first semi-sync replicas are repointed in parallel. A step that fails is repeated on the same
+//! server. Only if that server is gone, or keeps failing, does the recovery return to fencing and choose again.
 
 use super::{
     Phase, Verdict,
@@ -14,7 +14,7 @@ use crate::{
         action::{Action, ActionError},
         durability::source_side_on,
         id::ServerAddr,
-        observation::{Channel, Observation},
+        observation::{Channel, FailureKind, Observation},
         time::Mono,
     },
     rules::{Rule, holds},
@@ -25,7 +25,10 @@ pub(super) const DRAIN_SLICE_MS: u64 = 250;
 /// Time without progress after which an applier counts as stuck, in milliseconds.
 const DRAIN_STUCK_MS: u64 = 10_000;
 /// Maximum wait for the epoch row, the first commit on the new primary, in milliseconds.
-pub(super) const EPOCH_WAIT_MS: u64 = 1500;
+const EPOCH_WAIT_MS: u64 = 1500;
+/// Time without progress for which steps are repeated on a chosen server that is alive but overloaded, and for which it
+/// waits for its semi-sync replicas, in milliseconds. The replicas are then compared again.
+const PATIENCE_MS: u64 = 10_000;
 /// Maximum wait for the old primary's direct fence before the new primary is made writable, in milliseconds. Applies
 /// with semi-sync, where the old primary can already confirm nothing. A responsive server is fenced within this time,
 /// and an unresponsive one cannot be fenced at all.
@@ -87,12 +90,43 @@ impl Machine {
         if self.in_flight.contains_key(&new_primary) || gate.now < self.clock.retry_at {
             return;
         }
+        if !self.advance_ack_wait(&new_primary, gate, effects) {
+            return;
+        }
         if let Some((action, timeout_ms)) = self.next_promotion_action(&new_primary, gate) {
             self.act(gate, &new_primary, action, timeout_ms, effects);
         }
     }
 
+    /// Returns true if the promotion may take its next step. Otherwise it waits for semi-sync replicas to connect.
+    fn advance_ack_wait(&mut self, new_primary: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let probe = self.members.get(new_primary).and_then(|member| member.probe.as_ref());
+        let Some(probe) = probe.filter(|_| self.promotion.step == PromotionStep::Epoch) else { return true };
+        if !self.ack_wait.lacks_replicas(probe) {
+            if self.ack_wait.take_stale_lock() {
+                self.promotion.step = PromotionStep::Claim;
+            }
+            return true;
+        }
+        if gate.now.since_ms(self.clock.progress_at) >= PATIENCE_MS {
+            self.postpone_new_primary(gate, &self.describe_missing_replicas(new_primary));
+        } else {
+            self.await_semi_sync_replicas(gate, (new_primary, &probe.clone()), effects);
+        }
+        false
+    }
+
+    /// Returns the action that writes the epoch row on `server`, and its timeout.
+    pub(super) fn epoch_write(&self, server: &ServerAddr, lease_ms: u64) -> (Action, u64) {
+        let wait_ms = EPOCH_WAIT_MS.saturating_mul(self.timeout_factor(server)).min(lease_ms);
+        let old_primary = Some(self.record.old_primary.clone());
+        (Action::WriteEpoch { epoch: self.record.epoch, old_primary, wait_ms }, wait_ms.saturating_add(MARGIN_MS))
+    }
+
     fn next_promotion_action(&mut self, new_primary: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
+        if let Some(action) = self.ack_wait.make_room() {
+            return Some((action, ACTION_MS));
+        }
         // If the chosen server restarted in the meantime, it may have received and acknowledged more transactions.
         // Apply them first.
         if self.promotion.step == PromotionStep::Unfence && !self.drained(new_primary) && holds(Rule::DrainFirst) {
@@ -129,14 +163,7 @@ impl Machine {
             PromotionStep::Epoch if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => {
                 None
             }
-            PromotionStep::Epoch => Some((
-                Action::WriteEpoch {
-                    epoch: self.record.epoch,
-                    old_primary: Some(self.record.old_primary.clone()),
-                    wait_ms: EPOCH_WAIT_MS.min(lease_ms),
-                },
-                EPOCH_WAIT_MS.min(lease_ms).saturating_add(MARGIN_MS),
-            )),
+            PromotionStep::Epoch => Some(self.epoch_write(new_primary, lease_ms)),
             // Wait until the old primary is removed from routing. If it came back while clients were still routed to
             // it, it could accept their writes and serve stale reads.
             PromotionStep::Unfence if self.old_still_routed(gate) && holds(Rule::WithdrawFirst) => None,
@@ -224,9 +251,11 @@ impl Machine {
             (_, None) => self.on_promotion_step_done(gate, action),
             // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
             // promotion lock has already ended the sessions of lower epochs.
-            (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) if self.is_current_step(action) => {
+            (_, Some(error)) if rejects_epoch_row(action, error) && self.is_current_step(action) => {
                 self.promotion.step = PromotionStep::Unfence;
             }
+            // More connections are only a help. The step that lacked one is repeated anyway.
+            (Action::AllowConnections { .. }, Some(ActionError::Refused { .. })) => {}
             (_, Some(error)) => self.on_promotion_step_failed(gate, action, error),
         }
     }
@@ -284,10 +313,18 @@ impl Machine {
             self.persisted.retry_at.get_or_insert(gate.now);
         }
         self.record.message = format!("failed to promote {new_primary}: {error}");
-        let failures = self.members.get(&new_primary).map_or(0, |member| member.failures);
+        self.ack_wait.note_error(error);
+        let Some(member) = self.members.get(&new_primary) else { return };
+        let transient = error.is_transient(action);
+        let alive = member.responded || error.contact().is_none_or(FailureKind::alive);
+        let patient = gate.now.since_ms(self.clock.progress_at) < PATIENCE_MS;
         // A failed epoch write usually lacks semi-sync replicas, and an unanswered `Unfence` may have been applied.
         // Neither justifies making another server writable.
-        let keep = matches!(action, Action::WriteEpoch { .. } | Action::Unfence);
+        let keep = match action {
+            Action::Unfence => true,
+            Action::WriteEpoch { .. } => patient,
+            _ => member.failures < FAILURES_MAX || transient && alive && patient,
+        };
         if matches!(action, Action::WriteEpoch { .. }) {
             // Retry the replicas that were skipped while unreachable: the epoch write may be waiting for an ACK from
             // one of them.
@@ -296,8 +333,11 @@ impl Machine {
         }
         let locked = matches!(error, ActionError::Locked { .. })
             && self.equivalent_candidates(&new_primary).any(|probe| probe.setup.lock.is_none());
-        if error.found_no_process() || locked || (failures >= FAILURES_MAX && !keep) {
-            self.reject_new_primary(gate, &error.to_string());
+        if error.found_no_process() || locked || !keep {
+            match transient {
+                true => self.postpone_new_primary(gate, &error.to_string()),
+                false => self.reject_new_primary(gate, &error.to_string()),
+            }
             return;
         }
         if self.promotion.step != PromotionStep::Drain {
@@ -309,10 +349,18 @@ impl Machine {
     /// Excludes the chosen server and returns to the fencing stage.
     pub(super) fn reject_new_primary(&mut self, gate: Gate, reason: &str) {
         if let Some(new_primary) = self.record.new_primary.clone() {
+            self.members.entry(new_primary.clone()).and_modify(|member| member.retriable = false);
             self.selection.rejected.insert(new_primary, format!("promotion failed: {reason}"));
         }
         self.return_to_fencing(gate);
         self.members.values_mut().for_each(Member::reset_link);
+    }
+
+    /// Rejects the chosen server for a cause that may pass. It can be chosen again any number of times.
+    fn postpone_new_primary(&mut self, gate: Gate, reason: &str) {
+        self.reject_new_primary(gate, reason);
+        let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get_mut(addr));
+        chosen.into_iter().for_each(|member| member.retriable = true);
     }
 
     /// Returns the promotion step that follows taking the promotion lock.
@@ -323,6 +371,11 @@ impl Machine {
             () => PromotionStep::Unfence,
         }
     }
+}
+
+/// Checks whether a server has rejected the epoch row for a lasting reason, such as a missing privilege.
+pub(super) fn rejects_epoch_row(action: &Action, error: &ActionError) -> bool {
+    matches!((action, error), (Action::WriteEpoch { .. }, ActionError::Refused { .. })) && !error.is_transient(action)
 }
 
 /// Returns the action that disables the source side of semi-sync on a replica. A writable server is fenced instead,

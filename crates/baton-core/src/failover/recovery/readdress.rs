@@ -108,6 +108,7 @@ impl Machine {
         self.durability = self.record.durability();
         rename(&mut self.members, was, now);
         rename(&mut self.selection.rejected, was, now);
+        rename(&mut self.timeouts, was, now);
         // The stored probe may be of another server that responded at the former address.
         let known = self.record.server_uuids.get(now);
         let other = |probe: &Observation| known.is_some_and(|uuid| *uuid != probe.identity.uuid);

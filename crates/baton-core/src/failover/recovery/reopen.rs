@@ -9,7 +9,7 @@ use super::{
     Phase,
     machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
     old_primary::PROBE_AGE_MAX_MS,
-    promote::EPOCH_WAIT_MS,
+    promote::rejects_epoch_row,
 };
 use crate::{
     model::{
@@ -19,13 +19,14 @@ use crate::{
         membership::Membership,
         observation::{Channel, Observation, Receiver},
         pods::misses,
+        policy::Mode,
         snapshot::contact::no_connection,
         time::Mono,
     },
     rules::{Rule, holds},
 };
 
-/// Maximum time spent trying to make the primary writable, in milliseconds.
+/// Time after which the attempt to make the primary writable ends or is reported as blocked, in milliseconds.
 const REOPEN_MS: u64 = 30_000;
 /// Time without a response after which a primary that had come back is presumed dead again, in milliseconds.
 const SILENCE_MS: u64 = 3000;
@@ -39,6 +40,8 @@ pub(super) struct Reopening {
     pub(super) membership: Option<Membership>,
     /// Reason why the read-only primary must not be made writable again.
     pub(super) objection: Option<String>,
+    /// Reason why the switchover was aborted, while the record's message reports that the rollback is blocked.
+    pub(super) abort_reason: Option<String>,
 }
 
 /// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
@@ -182,7 +185,7 @@ impl Machine {
     pub(super) fn check_objection(&mut self, server: &ServerAddr, probe: &Observation) {
         let Some(reopen) = self.reopen.attempt.as_ref().filter(|_| self.record.cause.reopens()) else { return };
         // From the epoch write on, replicas may have transactions that the last probe of the primary does not show.
-        if !matches!(reopen.step, ReopenStep::Open | ReopenStep::Claim | ReopenStep::SemiSync) {
+        if reopen.step == ReopenStep::Unfence || reopen.step == ReopenStep::Epoch && reopen.epoch_sent {
             return;
         }
         let primary = reopen.probe.as_ref().or(self.old.before_failure.as_ref());
@@ -208,16 +211,12 @@ impl Machine {
         let Some(reopen) = self.reopen.attempt.clone() else { return };
         let old = self.record.old_primary.clone();
         let writable = reopen.probe.as_ref().is_some_and(|probe| probe.settings.writable());
-        let silent = reopen.silent_since.is_some_and(|since| gate.now.since_ms(since) >= SILENCE_MS);
-        let silent = silent && self.forced.is_none() && !self.record.cause.reopens();
-        let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
-        let died = dead && (self.forced.is_none() || self.record.cause.is_switchover());
-        if gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS || died {
+        if self.reopening_has_failed(&reopen, gate, effects) {
             let error = reopen.error.unwrap_or_else(|| "no response".to_owned());
             let left = format!(
                 "failed to make {old} writable again, so super_read_only and offline_mode may still be on: {error}"
             );
-            let begun = std::mem::take(&mut self.record.message);
+            let begun = self.reopen.abort_reason.take().unwrap_or_else(|| std::mem::take(&mut self.record.message));
             self.record.message = if begun.is_empty() { left } else { format!("{begun}; {left}") };
             self.enter_restoring(Phase::Failed, gate, effects);
             return;
@@ -253,21 +252,55 @@ impl Machine {
         if reopen.step == ReopenStep::Claim && recorded_as_fenced && !self.record.cause.reopens() {
             return;
         }
-        if let Some(known) = self.reopen.attempt.as_mut().filter(|known| known.step == ReopenStep::Epoch) {
-            known.epoch_sent = true;
+        self.take_reopen_step(&reopen, lease_ms, gate, effects);
+    }
+
+    /// Checks whether to stop trying to make the old primary writable.
+    ///
+    /// The rollback of a switchover goes on for as long as that server responds, unless another recovery would take over
+    /// (`failover.readOnlyPrimary: Automatic`). The record then reports it as blocked.
+    fn reopening_has_failed(&mut self, reopen: &ReopenAttempt, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let silent_for = |ms| reopen.silent_since.is_some_and(|since| gate.now.since_ms(since) >= ms);
+        let silent = silent_for(SILENCE_MS) && self.forced.is_none() && !self.record.cause.reopens();
+        let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
+        let died = dead && (self.forced.is_none() || self.record.cause.is_switchover());
+        let late = gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS;
+        let persists = self.record.cause.is_switchover() && self.policy.failover.read_only != Mode::Automatic;
+        let failed = died || late && (!persists || silent_for(REOPEN_MS));
+        if late && !failed && self.reopen.abort_reason.is_none() {
+            let (reason, old) = (self.record.message.clone(), &self.record.old_primary);
+            let obstacle = match reopen.error.as_ref().filter(|_| reopen.step != ReopenStep::Epoch) {
+                Some(error) => format!("failed to make {old} writable again: {error}"),
+                None => self.describe_missing_replicas(old),
+            };
+            self.mark_blocked(&format!("{reason}; {obstacle}"), effects);
+            self.reopen.abort_reason = Some(reason);
         }
-        let (action, timeout_ms) = match reopen.step {
+        failed
+    }
+
+    /// Starts the next action on the old primary. `lease_ms` is the time for which the executor may still act.
+    fn take_reopen_step(&mut self, reopen: &ReopenAttempt, lease_ms: u64, gate: Gate, effects: &mut Vec<Effect>) {
+        let (old, mut step) = (self.record.old_primary.clone(), reopen.step);
+        if let Some(probe) = reopen.probe.as_ref().filter(|_| step == ReopenStep::Epoch) {
+            if self.ack_wait.lacks_replicas(probe) {
+                return self.await_semi_sync_replicas(gate, (&old, probe), effects);
+            }
+            if self.ack_wait.take_stale_lock() {
+                step = ReopenStep::Claim;
+            }
+        }
+        if let Some(action) = self.ack_wait.make_room() {
+            return self.act(gate, &old, action, ACTION_MS, effects);
+        }
+        if let Some(known) = &mut self.reopen.attempt {
+            (known.step, known.epoch_sent) = (step, known.epoch_sent || step == ReopenStep::Epoch);
+        }
+        let (action, timeout_ms) = match step {
             ReopenStep::Open => (Action::SetReadOnly, ACTION_MS),
             ReopenStep::Claim => (Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS),
             ReopenStep::SemiSync => (self.reopen_semi_sync_action(), ACTION_MS),
-            ReopenStep::Epoch => (
-                Action::WriteEpoch {
-                    epoch: self.record.epoch,
-                    old_primary: Some(old.clone()),
-                    wait_ms: EPOCH_WAIT_MS.min(lease_ms),
-                },
-                EPOCH_WAIT_MS.saturating_add(MARGIN_MS),
-            ),
+            ReopenStep::Epoch => self.epoch_write(&old, lease_ms),
             ReopenStep::Unfence => (Action::Unfence, ACTION_MS),
         };
         self.act(gate, &old, action, timeout_ms.min(lease_ms), effects);
@@ -294,15 +327,17 @@ impl Machine {
             }
             // The server may reject the epoch row, for example for a missing privilege. Continue without it: taking the
             // promotion lock has already ended the sessions of lower epochs.
-            (Action::WriteEpoch { .. }, None | Some(ActionError::Refused { .. })) => ReopenStep::Unfence,
+            (_, Some(error)) if rejects_epoch_row(action, error) => ReopenStep::Unfence,
+            (Action::WriteEpoch { .. }, None) => ReopenStep::Unfence,
             (_, None) => reopen.step,
-            (Action::SetReadOnly | Action::Fence, Some(_)) => ReopenStep::Open,
+            (_, Some(_)) if reopen.step == ReopenStep::Open || *action == Action::Fence => ReopenStep::Open,
             (_, Some(_)) => ReopenStep::Claim,
         };
         reopen.probe = probe.cloned();
         let silent = matches!(error, Some(ActionError::Contact { .. }));
         reopen.silent_since = silent.then(|| reopen.silent_since.unwrap_or(gate.now));
         if let Some(error) = error {
+            self.ack_wait.note_error(error);
             reopen.gone = error.found_no_process();
             reopen.error = Some(error.to_string());
             self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
@@ -319,7 +354,11 @@ impl Machine {
 
     /// Moves on to restarting the replicas, now that the primary is writable. That ends the recovery.
     fn finish_reopening(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
+        if let Some(reason) = self.reopen.abort_reason.take() {
+            self.record.message = reason;
+        }
         if phase == Phase::Succeeded {
+            self.record.message.clear();
             self.record.new_primary = Some(self.record.old_primary.clone());
             let now = Some(self.elapsed(gate));
             (self.record.timings.writable, self.record.timings.completed) = (now, now);

@@ -39,6 +39,10 @@ pub(super) struct Selection {
     pub(super) retry: Option<(usize, Mono)>,
     /// The record's choice was made by an earlier executor.
     pub(super) inherited: bool,
+    /// Adoptions of Baton's own transactions that need no further attempt, with the server that ran each.
+    pub(super) adoptions: Vec<(ServerAddr, Action)>,
+    /// Earliest time of the next step of an adoption.
+    pub(super) adopt_at: Mono,
 }
 
 impl Selection {
@@ -52,6 +56,7 @@ impl Selection {
 impl Machine {
     pub(super) fn select_candidate(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         self.record.phase = Phase::Choosing;
+        self.readmit_servers_with_epoch_row();
         let replicas = self.stopped_replicas();
         let unreachable = |member: &Member| member.error_message().unwrap_or_else(|| "no response in time".to_owned());
         let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
@@ -96,22 +101,39 @@ impl Machine {
             self.stop_receivers(gate, effects);
             return;
         }
-        match decision.outcome {
+        self.conclude_selection((decision.outcome, hang), &replicas, gate, effects);
+    }
+
+    /// Acts on the outcome of candidate selection. `hang` is whether commits on the chosen server would lack ACKs.
+    fn conclude_selection(
+        &mut self,
+        (outcome, hang): (Result<Chosen, NoCandidate>, bool),
+        replicas: &BTreeMap<ServerAddr, Observation>,
+        gate: Gate,
+        effects: &mut Vec<Effect>,
+    ) {
+        let waits = self.record.wait_count > 0;
+        // Before the point of no return, a live old primary is better kept than another attempt awaited.
+        let retries = self.forced.is_none() || self.past_point_of_no_return();
+        match outcome {
+            Ok(_) if hang && retries && self.grant_second_chances() => self.select_candidate(gate, effects),
             Ok(_) if hang => self.handle_ack_shortage(gate, effects),
             // All semi-sync replicas were declared gone, so any other replica may be the most advanced. Wait for those
             // that are still stopping.
             Ok(_) if waits && self.durability.fence_needs() == 0 && self.any_still_stopping(gate) => {
                 self.retry_stop_receivers(gate, effects);
             }
+            Ok(chosen) if self.reveal_epoch_rows(Some(&chosen.server), gate, effects) => {}
             Ok(chosen) => self.accept_choice(chosen, gate, effects),
             Err(NoCandidate::Unfit(wanted, _)) if self.is_still_stopping(gate, &wanted) => {
                 self.retry_stop_receivers(gate, effects)
             }
             // Keep waiting instead of aborting: a replica with the needed transactions may come back.
             Err(NoCandidate::NobodyAnswers) => {}
-            Err(_) if self.forced.is_none() && self.grant_second_chances() => self.select_candidate(gate, effects),
+            Err(_) if retries && self.grant_second_chances() => self.select_candidate(gate, effects),
+            Err(NoCandidate::SplitBrain(..) | NoCandidate::WouldLose(_)) if self.share_epoch_rows(gate, effects) => {}
             Err(reason) => {
-                let reason = format!("{reason}{}", self.describe_stranded_transactions(&reason, &replicas));
+                let reason = format!("{reason}{}", self.describe_stranded_transactions(&reason, replicas));
                 self.abort(Phase::Refused, reason, gate, effects);
             }
         }
@@ -183,13 +205,21 @@ impl Machine {
     }
 
     /// Gives a second chance to each server whose promotion failed and that responds again, because it may be the only
-    /// one with every transaction. Returns whether there was such a server.
+    /// one with every transaction. A failure whose cause may pass does not use that chance up. Returns whether there
+    /// was such a server.
     fn grant_second_chances(&mut self) -> bool {
         let before = self.selection.rejected.len();
         for (addr, member) in self.members.iter_mut().filter(|(_, member)| member.link.stopped && !member.last_chance) {
-            member.last_chance = self.selection.rejected.remove(addr).is_some();
+            member.last_chance = self.selection.rejected.remove(addr).is_some() && !member.retriable;
         }
         self.selection.rejected.len() < before
+    }
+
+    /// Makes a server eligible again if it responds, may have the epoch row, and failed for a cause that may pass. Any
+    /// other choice would leave that row behind.
+    fn readmit_servers_with_epoch_row(&mut self) {
+        let readmitted = |member: &Member| member.link.stopped && member.retriable && member.epoch_sent();
+        self.selection.rejected.retain(|addr, _| !self.members.get(addr).is_some_and(readmitted));
     }
 
     /// Returns a message suffix that names the transactions which prevent any promotion.
@@ -320,7 +350,7 @@ impl Machine {
     }
 }
 
-fn replaced_choice_step(server: ServerAddr, started_ms: u64) -> StepRecord {
+pub(super) fn replaced_choice_step(server: ServerAddr, started_ms: u64) -> StepRecord {
     let outcome = Outcome::Failed("promotion abandoned in favor of another server".to_owned());
     StepRecord { step: Recovery::LEFT.to_owned(), server, started_ms, took_ms: 0, outcome }
 }

@@ -1,6 +1,7 @@
 //! Switchover: a planned change of a healthy primary (safety.md, "Switching over").
 //!
-//! To keep the write outage short, the candidate catches up and its promotion lock is taken while clients still write.
+//! To keep the write outage short, everything that can be prepared is prepared while clients still write: the candidate
+//! and the semi-sync replicas that it will need catch up, and its promotion lock is taken.
 //! Then the old primary blocks writes; it cancels the attempt itself if a running statement would delay it. The
 //! candidate must get the remaining transactions within the time that the user allows.
 //!
@@ -11,7 +12,7 @@ use super::{
     Phase,
     forced::{Forced, RECEIVE_SLICE_MS, WriteStop},
     machine::{ACTION_MS, Effect, Gate, MARGIN_MS, Machine, RETRY_MS, Stage},
-    member::{Exemption, Member},
+    member::{Exemption, FAILURES_MAX, Member},
 };
 use crate::{
     failover::candidate::cannot_follow,
@@ -65,10 +66,17 @@ impl Machine {
             // Wait only for the old primary's GTID set at the start of the switchover. The candidate gets later
             // transactions after writes are blocked.
             let set = forced.before.as_ref().map(|old| old.executed.clone()).unwrap_or_default();
-            if !probe.is_some_and(|probe| probe.executed.contains(&set)) {
+            let caught_up = probe.is_some_and(|probe| probe.executed.contains(&set));
+            if gate.now < self.clock.retry_at {
+                return;
+            }
+            let replicas_ready = self.prepare_semi_sync_replicas(&candidate, &set, gate, effects);
+            if let Some(action) = self.ack_wait.make_room() {
+                self.act(gate, &candidate, action, ACTION_MS, effects);
+            } else if !caught_up {
                 let wait = Action::WaitApplied { set, wait_ms: RECEIVE_SLICE_MS };
                 self.act(gate, &candidate, wait, RECEIVE_SLICE_MS.saturating_add(ACTION_MS), effects);
-            } else if lease_ms >= MARGIN_MS {
+            } else if replicas_ready && lease_ms >= MARGIN_MS {
                 let claim = Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms };
                 self.act(gate, &candidate, claim, ACTION_MS.min(lease_ms), effects);
             }
@@ -91,6 +99,33 @@ impl Machine {
         if gate.remaining_ms() >= BLOCK_LEAD_MS {
             self.block_writes(gate, effects);
         }
+    }
+
+    /// Prepares the replicas that are to send ACKs to `candidate`, and returns whether enough of them are ready. A
+    /// replica cannot be repointed while its applier is stopped. Before MySQL 8.4 it must also apply its relay log, so it
+    /// first catches up with `set`.
+    fn prepare_semi_sync_replicas(
+        &mut self,
+        candidate: &ServerAddr,
+        set: &GtidSet,
+        gate: Gate,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let ackers = self.durability.ackers.iter().filter(|addr| *addr != candidate);
+        let ackers = ackers.filter(|addr| self.policy.exclusion_reason(addr).is_none());
+        let usable = ackers.filter_map(|addr| {
+            let member = self.members.get(addr).filter(|member| member.failures < FAILURES_MAX)?;
+            let probe = member.probe.as_ref().filter(|_| self.applier_error(member).is_none())?;
+            Some((addr.clone(), preparation(probe, set)))
+        });
+        let (ready, due): (Vec<_>, Vec<_>) = usable.partition(|(_, action)| action.is_none());
+        if due.is_empty() || u32::try_from(ready.len()).is_ok_and(|ready| ready >= self.record.wait_count) {
+            return true;
+        }
+        for (addr, action) in due.into_iter().filter_map(|(addr, action)| Some((addr, action?))) {
+            self.act(gate, &addr, action, RECEIVE_SLICE_MS.saturating_add(ACTION_MS), effects);
+        }
+        false
     }
 
     /// Returns the server that a previous executor chose, if it has not been probed since the takeover at `since`.
@@ -142,26 +177,34 @@ impl Machine {
         self.act(gate, &old, Action::BlockWrites, BLOCK_MS, effects);
     }
 
-    /// Tracks the promotion lock that is taken before writes are blocked. If taking it fails, the switchover is aborted
-    /// and the old primary stays writable.
+    /// Tracks the preparation of the candidate and its promotion lock. A step that fails for a cause that may pass is
+    /// repeated, because clients still write. After any other failure the switchover is aborted.
     pub(super) fn track_early_lock(
         &mut self,
+        gate: Gate,
         server: &ServerAddr,
-        action: &Action,
-        began: Mono,
+        (action, began): (&Action, Mono),
         error: Option<&ActionError>,
     ) {
         if error.is_some() && self.promotion.early_lock.as_ref().is_some_and(|(claimed, _)| claimed == server) {
             // The error may have closed the session, which releases the promotion lock.
             self.promotion.early_lock = None;
         }
-        let Action::Claim { valid_ms, .. } = action else { return };
-        let Some(forced) = self.forced.as_mut().filter(|forced| forced.write_stop == WriteStop::Preparing) else {
-            return;
-        };
-        forced.error = error.map(ToString::to_string);
-        let until = began.plus_ms(valid_ms.saturating_sub(DIRECT_FENCE_DELAY_MS));
-        self.promotion.early_lock = error.is_none().then(|| (server.clone(), until));
+        let preparing = |forced: &&mut Forced| forced.write_stop == WriteStop::Preparing && !forced.resumed;
+        let of_candidate = self.record.candidate.as_ref() == Some(server);
+        let Some(forced) = self.forced.as_mut().filter(preparing).filter(|_| of_candidate) else { return };
+        match (action, error) {
+            (_, Some(error)) if error.is_transient(action) && !error.found_no_process() => {
+                self.ack_wait.note_error(error);
+                self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
+            }
+            (_, Some(error)) => forced.error = Some(error.to_string()),
+            (Action::Claim { valid_ms, .. }, None) => {
+                let until = began.plus_ms(valid_ms.saturating_sub(DIRECT_FENCE_DELAY_MS));
+                self.promotion.early_lock = Some((server.clone(), until));
+            }
+            (_, None) => {}
+        }
     }
 
     /// Consumes the promotion lock that was taken early. Returns true if it is on `new_primary` and stays valid long
@@ -281,7 +324,7 @@ impl Machine {
     /// Checks whether any server may have transactions of the new epoch. This is the point of no return.
     pub(super) fn past_point_of_no_return(&self) -> bool {
         let epoch_sent = self.members.values().any(Member::epoch_sent) && holds(Rule::NoWayBack);
-        epoch_sent || !self.chosen_servers_unwritten()
+        epoch_sent && !self.rolls_back_late() || !self.chosen_servers_unwritten()
     }
 
     fn switchover_abort_reason(&self, gate: Gate) -> Option<String> {
@@ -296,13 +339,19 @@ impl Machine {
         if let Some(error) = forced.error.as_ref().filter(|_| forced.old_may_accept_writes()) {
             return Some(error.clone());
         }
-        // Abort at the candidate's first error, instead of keeping clients waiting for it to recover.
+        // Once writes are blocked, abort at the candidate's first error instead of keeping clients waiting. A full
+        // server is the exception, because the recovery makes room on it.
         let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next));
-        if let Some(error) = next.filter(|_| !forced.dead).and_then(Member::error_message) {
-            return Some(error);
+        let preparing = forced.write_stop == WriteStop::Preparing && !forced.resumed;
+        let timed_out =
+            forced.write_stop == WriteStop::Preparing && gate.now.since_ms(self.clock.stage_since) >= CATCH_UP_MS;
+        let error = next.and_then(|next| next.error.as_ref()).filter(|_| !forced.dead);
+        if let Some(error) = error.filter(|error| timed_out || !preparing && !error.server_full) {
+            return Some(error.message.clone());
         }
-        if forced.write_stop == WriteStop::Preparing && gate.now.since_ms(self.clock.stage_since) >= CATCH_UP_MS {
-            return Some("the candidate did not catch up with the primary in time; writes were not blocked".to_owned());
+        if timed_out {
+            let behind = "the candidate or its semi-sync replicas did not catch up with the primary in time";
+            return Some(format!("{behind}; writes were not blocked"));
         }
         if forced.blocked_since.is_some() && gate.remaining_ms() < UNBLOCK_LEAD_MS {
             return Some("the operator failed to renew its leader Lease while writes were blocked".to_owned());
@@ -315,4 +364,14 @@ impl Machine {
         };
         too_long.then(|| format!("writes were blocked for the maximum of {limit_ms} ms, and {waits}"))
     }
+}
+
+/// Returns the next action that a semi-sync replica needs before it can be repointed without delay.
+fn preparation(probe: &Observation, set: &GtidSet) -> Option<Action> {
+    if probe.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_none()) {
+        return Some(Action::StartApplier);
+    }
+    let receives = probe.channels.iter().any(|channel| channel.receiver == Receiver::Running);
+    let behind = receives && !probe.repoints_live() && !probe.executed.contains(set);
+    behind.then(|| Action::WaitApplied { set: set.clone(), wait_ms: RECEIVE_SLICE_MS })
 }

@@ -84,6 +84,11 @@ fn transactions(set: Set) -> GtidSet {
     text.join(",").parse().unwrap()
 }
 
+fn model_set(set: &GtidSet) -> Set {
+    let all = (0..SERVERS).flat_map(|server| (0..PER_SERVER).map(move |number| one(server, number)));
+    all.filter(|bit| set.contains(&transactions(*bit))).sum()
+}
+
 /// Result of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum ActionResult {
@@ -191,6 +196,7 @@ fn model_action(action: &Action) -> ModelAction {
         Action::SetReadOnly => ModelAction::SetReadOnly,
         Action::Claim { epoch, .. } => ModelAction::Claim(number(epoch)),
         Action::WriteEpoch { epoch, .. } => ModelAction::WriteEpoch(number(epoch)),
+        Action::AdoptOwnTransactions { set, .. } => ModelAction::Adopt(model_set(set)),
         Action::Unfence => ModelAction::Unfence,
         Action::ForgetSource => ModelAction::ForgetSource,
         Action::Repoint { source, semi_sync } => ModelAction::Repoint(index_of(source), *semi_sync),

@@ -3,7 +3,7 @@
 
 use baton_core::rules::{Rule, holds};
 
-use super::servers::{Claim, Fleet, Violation, own};
+use super::servers::{Claim, Fleet, Set, Violation, own};
 
 /// The model's form of [`baton_core::model::action::Action`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,6 +18,7 @@ pub(super) enum ModelAction {
     SetReadOnly,
     Claim(u8),
     WriteEpoch(u8),
+    Adopt(Set),
     Unfence,
     ForgetSource,
     Repoint(u8, Option<bool>),
@@ -70,8 +71,10 @@ impl Fleet {
             ModelAction::Repoint(source, acks) => return self.repoint(server, source, acks, part),
             _ => {}
         }
+        let rows = self.epochs.iter().fold(0, |all, rows| all | rows);
         let it = self.at_mut(server);
         match action {
+            ModelAction::Adopt(set) if set & !rows == 0 => it.executed |= set,
             ModelAction::StopReceiver => it.receiver = false,
             ModelAction::StartReceiver => it.receiver = it.source.is_some(),
             ModelAction::StartApplier => it.applier = it.source.is_some(),
