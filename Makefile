@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -38,6 +38,9 @@ fuzz: ## Fuzz each of Baton's own parsers for FUZZ_SECONDS, 600 by default
 
 test-faults: ## Inject faults into real servers, all or FAULTS=F01,F05, each TIMES=1 (an hour; root)
 	BATON_TIMES=$(or $(TIMES),1) dev/faults.sh $(FAULTS)
+
+test-overload: ## Switch over and kill the primary TIMES=50 each, on a quiet and an overloaded machine (hours; root)
+	BATON_TIMES=$(or $(TIMES),50) dev/faults.sh "" overload_only_slows_recoveries_down
 
 soak: ## Check that harmless disturbances cause no failover, for HOURS, 1 by default (root)
 	dev/soak.sh $(or $(HOURS),1)

@@ -74,7 +74,7 @@ spec:
                 default: 3s
                 description: |-
                   Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
-                  makes the old primary writable again. Default: 3s.
+                  makes the old primary writable again. Up to 10s of waiting for a slow API server do not count. Default: 3s.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string

@@ -5091,7 +5091,7 @@ spec:
                 default: 3s
                 description: |-
                   Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
-                  makes the old primary writable again. Default: 3s.
+                  makes the old primary writable again. Up to 10s of waiting for a slow API server do not count. Default: 3s.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -5893,19 +5893,20 @@ spec:
               # Requests keep arriving until every node has removed the pod from its Service endpoints.
               sleep:
                 seconds: 3
+          # A restart does not help a process that gets no CPU time. One that hangs gives up its Lease by itself.
           livenessProbe:
             httpGet:
               path: /healthz
               port: health
             periodSeconds: 10
-            timeoutSeconds: 3
-            failureThreshold: 3
+            timeoutSeconds: 10
+            failureThreshold: 30
           readinessProbe:
             httpGet:
               path: /readyz
               port: health
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: 10
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -40,8 +40,8 @@ use crate::{
 
 /// Kubernetes operator for automatic failover of MySQL replication clusters.
 ///
-/// Exit codes: 0 success or graceful shutdown, 1 failure, 2 usage error, 3 leadership lost, 143 terminated by a second
-/// signal.
+/// Exit codes: 0 success or graceful shutdown, 1 failure, 2 usage error, 3 leadership lost and unable to continue as a
+/// standby, 143 terminated by a second signal.
 #[derive(Debug, Parser)]
 #[command(name = "baton", version)]
 pub struct Cli {
@@ -152,7 +152,7 @@ struct Operator {
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     lease_namespace: String,
     /// Lease duration, which determines how quickly a failed leader is replaced: Fast about 3s, Standard 6s, Relaxed
-    /// 15s.
+    /// 15s. The duration grows while the API server is slow.
     #[arg(long, env = "BATON_LEASE_TIER", default_value = "Fast", ignore_case = true)]
     lease_tier: LeaseTier,
     /// Number of shards into which the clusters are divided, from 1 to 256. The operator replicas then share the shards.

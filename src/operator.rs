@@ -45,7 +45,7 @@ use crate::{
         client::{lease_config, load},
         deadline,
         events::Events,
-        lease::{self, Elector},
+        lease::{self, Elector, LeaseThread},
         priority,
         recovery_switch::{RecoverySwitchReceiver, Switch},
     },
@@ -61,7 +61,7 @@ use crate::{
 
 /// Timeout for each of the last two shutdown steps: flushing Events and traces, and finishing open HTTP requests.
 const SHUTDOWN_STEP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time allowed for releasing the Lease, in addition to its renewal deadline.
+/// Time allowed for releasing the Lease, in addition to the longest renewal deadline.
 const RELEASE_MARGIN: Duration = Duration::from_secs(1);
 /// Capacity of the channel that carries cluster changes from the controller to the supervisor.
 const CHANGE_QUEUE: usize = 64;
@@ -131,7 +131,7 @@ pub enum AppError {
     /// The users file for basic authentication of the HTTP API cannot be used.
     #[error("failed to set up authentication for the HTTP API: {0}")]
     Access(String),
-    /// This process lost the Lease, so another operator replica may be acting now.
+    /// This process lost the Lease, and failed to continue as a standby.
     #[error("lost leadership: {0}")]
     Lost(#[from] Lost),
     /// The metrics registry cannot be created.
@@ -139,13 +139,30 @@ pub enum AppError {
     Metrics(#[from] MetricsError),
 }
 
-/// Runs until `stop` is cancelled or leadership is lost.
+/// Runs until `stop` is cancelled.
+///
+/// When another replica has held the Lease, all tasks are replaced by new ones that start as a standby. The old tasks never
+/// count as the leader again, so none acts on what it knew before the other leader's changes.
 ///
 /// # Errors
 /// [`AppError`].
 pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+    deadline::follow_latency();
+    let mut lost = None;
     while !stop.is_cancelled() {
-        Box::pin(run_replica(settings.clone(), stop.child_token())).await?;
+        match (Box::pin(run_replica(settings.clone(), stop.child_token())).await, lost.take()) {
+            (Ok(()), _) => {}
+            (Err(AppError::Lost(reason)), _) => {
+                tracing::warn!(%reason, "lost leadership; continuing as a standby");
+                lost = Some(reason);
+                continue;
+            }
+            (Err(error), Some(reason)) => {
+                tracing::error!(%error, "failed to continue as a standby");
+                return Err(reason.into());
+            }
+            (Err(error), None) => return Err(error),
+        }
         // If the Lease was released on request, another replica should take it. Wait one retry period, within which
         // every standby reads the Lease, before rejoining the election.
         let _stopped = timeout(Duration::from_millis(settings.timing.retry_ms()), stop.cancelled()).await;
@@ -167,25 +184,41 @@ fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
     }
 }
 
-/// Creates two API clients: one for the Lease, and one for all other requests.
-async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) -> Result<(Client, Client), AppError> {
+/// The thread of the elections, and the API client that only they use.
+#[derive(Clone)]
+struct Elections {
+    thread: Arc<LeaseThread>,
+    client: Client,
+}
+
+impl Elections {
+    /// Runs an election until the Lease is released, or another replica has held it after this one.
+    async fn run(self, elector: Elector<SystemClock>, release: CancellationToken) -> Result<Outcome, Lost> {
+        self.thread.run(elector.rejoining(), release).await
+    }
+}
+
+/// Creates two API clients: one for the elections, and one for all other requests.
+async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) -> Result<(Elections, Client), AppError> {
     let kubernetes = |error: &dyn std::fmt::Display| AppError::Kubernetes(error.to_string());
     let mut config = load::infer().await.map_err(|error| kubernetes(&error))?;
     let counter = crate::k8s::write_metrics::Counter { metrics: Arc::clone(metrics), clock: clock.clone() };
-    let lease = crate::k8s::write_metrics::client(lease_config(config.clone(), timing), &counter)
-        .map_err(|error| kubernetes(&error))?;
+    let thread = Arc::new(LeaseThread::start().map_err(|error| kubernetes(&error))?);
+    let client = thread.enter(|| crate::k8s::write_metrics::client(lease_config(config.clone(), timing), &counter));
+    let elections = Elections { thread, client: client.map_err(|error| kubernetes(&error))? };
     deadline::configure(&mut config);
-    Ok((lease, crate::k8s::write_metrics::client(config, &counter).map_err(|error| kubernetes(&error))?))
+    Ok((elections, crate::k8s::write_metrics::client(config, &counter).map_err(|error| kubernetes(&error))?))
 }
 
 /// Runs one operator replica, as leader or standby, until `stop` is cancelled or the Lease is released or lost.
 async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
-    let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
+    let (elections, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
     let (elector, leader) =
-        Elector::new(lease_client.clone(), lease_settings(&settings, &identity), Arc::new(clock.clone()));
+        Elector::new(elections.client.clone(), lease_settings(&settings, &identity), Arc::new(clock.clone()));
+    let leader = leader.with_client(&client, &settings.lease_namespace);
     let changes = leadership::report_changes(leader.clone(), identity.clone(), lease_name(&settings), metrics.clone());
     let shards = settings.sharding.map(|sharding| Shards::new(sharding.shards));
     let leadership_log = shards.is_none().then(|| spawn(changes));
@@ -228,8 +261,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     log_start(&settings, &shared.identity, &shared.metrics);
 
     let release = CancellationToken::new();
-    let (mut election, controllers) =
-        start_election(&shared, &settings, &controller, (elector, lease_client), &release);
+    let (mut election, controllers) = start_election(&shared, &settings, &controller, (elector, elections), &release);
     let ended = tokio::select! {
         () = supervise(&shared, controller, changes, &ready, &stop) => None,
         () = leadership::step_down_requested(&shared), if shared.shards.is_none() => None,
@@ -275,16 +307,17 @@ fn start_election(
     shared: &Shared,
     settings: &Settings,
     clusters: &Controller,
-    (elector, lease_client): (Elector<SystemClock>, Client),
+    (elector, elections): (Elector<SystemClock>, Elections),
     release: &CancellationToken,
 ) -> (JoinHandle<Result<Outcome, Lost>>, Vec<Task>) {
     let (controllers, synced, release) = (Controllers::new(settings, clusters), clusters.synced(), release.clone());
     let Some((shards, sharding)) = shared.shards.clone().zip(settings.sharding) else {
-        return (tokio::spawn(elect(elector.run(release.clone()), synced, release)), controllers.start(shared));
+        let election = Box::pin(elections.run(elector, release.clone()));
+        return (tokio::spawn(elect(election, synced, release)), controllers.start(shared));
     };
     let (shared, settings) = (shared.clone(), settings.clone());
     let coordinator =
-        Coordinator { shared, shards, sharding, settings, lease_client, controllers, release: release.clone() };
+        Coordinator { shared, shards, sharding, settings, elections, controllers, release: release.clone() };
     (tokio::spawn(elect(Box::pin(coordinator.run(elector)), synced, release)), Vec::new())
 }
 
@@ -330,7 +363,7 @@ async fn release_lease(
         // All tasks that act on servers have stopped, so the next leader can start immediately.
         None => {
             release.cancel();
-            let limit = Duration::from_millis(timing.deadline_ms()) + RELEASE_MARGIN;
+            let limit = Duration::from_millis(timing.deadline_ms().max(Timing::SLOW.deadline_ms())) + RELEASE_MARGIN;
             let started = Instant::now();
             let in_time = timeout(limit, election).await.is_ok();
             let took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);

@@ -34,7 +34,7 @@ lease:
   # Defaults to the release's full name.
   name: ""
   # Duration of the leader election Lease: Fast (3 s, renewed every 0.4 s), Standard (6 s) or Relaxed (15 s).
-  # A longer Lease tolerates a slower API server, but a failed leader is replaced later.
+  # A longer Lease needs fewer writes, but a failed leader is replaced later. It grows while the API server is slow.
   tier: Fast
 
 # Number of shards into which the clusters are divided, so that more replicas can monitor more servers. Use about four per

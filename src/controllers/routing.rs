@@ -122,7 +122,9 @@ async fn delete_leftovers(mut context: RouteContext) {
         if leads && done.as_ref() != Some(&specs) {
             let work =
                 Box::pin(leftover::remove(&context.shared.low_priority_client, &context.key, &desired.uid, &specs));
-            match timeout(SERVICE_TIMEOUT.min(context.shared.leadership_left()), work).await {
+            match timeout(crate::k8s::deadline::extended(SERVICE_TIMEOUT).min(context.shared.leadership_left()), work)
+                .await
+            {
                 Ok(Ok(_)) => done = Some(specs),
                 Ok(Err(error)) => {
                     tracing::warn!(cluster = %context.key, %error, "failed to delete the objects of a Service that is no longer in spec.routing; retrying")
@@ -334,7 +336,12 @@ impl RouteController {
                 place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Readers { spec, to, leaving } => {
-                match timeout(self.within(SERVICE_TIMEOUT), self.readers.route_to(spec, to, leaving)).await {
+                match timeout(
+                    self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT)),
+                    self.readers.route_to(spec, to, leaving),
+                )
+                .await
+                {
                     Ok(result) => result.map_err(|error| problem(error.category(), &error)),
                     Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
                 }

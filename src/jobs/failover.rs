@@ -118,6 +118,7 @@ impl Leadership for LeaseExpiry {
 pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     let mut config = load::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
     deadline::configure(&mut config);
+    deadline::follow_latency();
     let client = Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))?;
     let desired = read(&client, &settings).await?;
     let identity = lease::identity(&settings.pod_name);

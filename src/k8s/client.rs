@@ -7,19 +7,22 @@ use std::time::Duration;
 
 use kube::Config;
 
+use super::deadline::CONNECT;
 use crate::core::election::Timing;
+
+/// Time after which a silent connection is closed. It exceeds the longest timeout of a Lease request.
+const SILENCE: Duration = Duration::from_secs(20);
 
 /// Adapts `config` for the client that is used only for the leader election Lease.
 ///
-/// Automatic retries are off, because the elector must know about every request. Connecting and writing time out after
-/// one retry period. Reading times out after one lease duration, which allows for a watch without events.
+/// Automatic retries are off, because the elector must know about every request. The elector also sets the timeout of each
+/// request, so the timeouts here only close dead connections.
 #[must_use]
 pub fn lease_config(mut config: Config, timing: Timing) -> Config {
-    let attempt = Duration::from_millis(timing.retry_ms());
     config.default_retry = false;
-    config.connect_timeout = Some(attempt);
-    config.write_timeout = Some(attempt);
-    config.read_timeout = Some(Duration::from_millis(timing.lease_ms()));
+    config.connect_timeout = Some(CONNECT);
+    config.write_timeout = Some(SILENCE);
+    config.read_timeout = Some(SILENCE.max(Duration::from_millis(timing.lease_ms())));
     // Without this, the idle time of a pooled connection counts toward the read timeout of the next response.
     config.reset_reader_on_write = true;
     config
@@ -33,9 +36,9 @@ mod tests {
     fn lease_client_has_timeouts_and_no_retries() {
         let config = lease_config(Config::new("https://127.0.0.1:1".parse().unwrap()), Timing::FAST);
         assert!(!config.default_retry);
-        assert_eq!(config.connect_timeout, Some(Duration::from_millis(400)));
-        assert_eq!(config.write_timeout, Some(Duration::from_millis(400)));
-        assert_eq!(config.read_timeout, Some(Duration::from_secs(3)));
+        assert_eq!(config.connect_timeout, Some(Duration::from_secs(5)));
+        assert_eq!(config.write_timeout, Some(Duration::from_secs(20)));
+        assert_eq!(config.read_timeout, Some(Duration::from_secs(20)));
         assert!(config.reset_reader_on_write);
     }
 }

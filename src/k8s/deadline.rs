@@ -4,11 +4,20 @@
 //! minutes. A failover cannot wait that long. [`configure`] turns the retries off, and [`within`] limits the wait.
 //!
 //! A call that timed out may still have taken effect. Callers therefore use deterministic object names, and read the
-//! object again to find out.
+//! object again to find out. No safety rule depends on these deadlines, so they grow while the API server is slow.
 
-use std::{error::Error, future::Future, time::Duration};
+use std::{
+    error::Error,
+    future::Future,
+    sync::{Mutex, OnceLock, PoisonError},
+    time::Duration,
+};
 
-/// Longest wait for one call.
+use tokio::time::Instant;
+
+use crate::core::{election::Latency, model::time::Mono};
+
+/// Longest wait for one call, unless the API server has been slow lately.
 pub const CALL: Duration = Duration::from_secs(5);
 /// Longest wait for all pages of a list that is not on the failover path.
 pub(crate) const LIST: Duration = Duration::from_secs(60);
@@ -17,7 +26,35 @@ pub const WATCH: Duration = Duration::from_secs(60);
 /// Read timeout of a connection. It is longer than a watch request, so that it closes only dead connections.
 const READ_TIMEOUT: Duration = Duration::from_secs(75);
 /// Timeout for establishing a connection.
-const CONNECT: Duration = Duration::from_secs(2);
+pub(super) const CONNECT: Duration = Duration::from_secs(5);
+
+/// The API server's recent latency, and the time from which its clock counts. All clusters of a process share it, so that
+/// a failover need not run into a timeout to learn that the API server is slow.
+static LATENCY: OnceLock<(Instant, Mutex<Latency>)> = OnceLock::new();
+
+/// Makes the deadlines of this process grow while the API server is slow.
+pub(crate) fn follow_latency() {
+    LATENCY.get_or_init(|| (Instant::now(), Mutex::default()));
+}
+
+fn with_latency<T>(visit: impl FnOnce(&mut Latency, Mono) -> T) -> Option<T> {
+    let (started, latency) = LATENCY.get()?;
+    Some(visit(&mut latency.lock().unwrap_or_else(PoisonError::into_inner), Mono(whole_ms(started.elapsed()))))
+}
+
+fn whole_ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Records the time that a call took, or after which it timed out.
+pub(super) fn observe(took_ms: u64) {
+    with_latency(|latency, now| latency.observe(now, took_ms));
+}
+
+/// Returns `budget` plus the time that the API server's slow responses currently need.
+pub(crate) fn extended(budget: Duration) -> Duration {
+    budget.saturating_add(Duration::from_millis(with_latency(|latency, now| latency.allowance_ms(now)).unwrap_or(0)))
+}
 
 /// A failed call to the API server.
 #[derive(Debug, thiserror::Error)]
@@ -100,7 +137,7 @@ pub fn configure(config: &mut kube::Config) {
     config.read_timeout = Some(READ_TIMEOUT);
 }
 
-/// Waits at most `budget` for `call`. `what` completes the error message "failed to ...".
+/// Waits at most `budget` for `call`, or longer in an operator whose API server is slow. `what` completes the error message "failed to ...".
 ///
 /// # Errors
 /// [`CallError`].
@@ -109,9 +146,15 @@ pub async fn within<T>(
     what: &'static str,
     call: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, CallError> {
-    match tokio::time::timeout(budget, call).await {
+    let (started, limit) = (Instant::now(), extended(budget));
+    let result = tokio::time::timeout(limit, call).await;
+    // A call with a longer budget is expected to be slow, and shows nothing about the others.
+    if budget <= CALL {
+        observe(whole_ms(started.elapsed()));
+    }
+    match result {
         Ok(result) => result.map_err(|error| CallError::Api { what, error }),
-        Err(_) => Err(CallError::Timeout { what, ms: budget.as_millis() }),
+        Err(_) => Err(CallError::Timeout { what, ms: limit.as_millis() }),
     }
 }
 

@@ -1,13 +1,14 @@
 //! Runs the leader election. Performs the Lease requests that [`Election`] asks for, and publishes the time until which
 //! this process is the leader. All decisions are made by the election state machine.
 //!
-//! One task does this. Every request completes or times out within one retry period. The task ends when leadership is
-//! lost, and everything that acted under it must then stop.
+//! One task does this. A request times out after one retry period. Slow responses extend that timeout and the Lease. The
+//! task ends when leadership is lost, and everything that acted under it must then stop.
 
 mod handover;
 mod released;
 #[cfg(test)]
 mod tests;
+mod thread;
 mod wire;
 
 use std::{collections::hash_map::RandomState, hash::BuildHasher, sync::Arc, time::Duration};
@@ -18,9 +19,11 @@ use released::Releases;
 use tokio::{select, sync::watch};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::thread::LeaseThread;
+use super::deadline;
 use crate::{
     core::{
-        election::{Effect, Election, Input, Lost, Outcome, Timing},
+        election::{Effect, Election, Input, Latency, Lost, Outcome, Timing},
         model::time::Mono,
         rules::{Rule, holds},
     },
@@ -85,6 +88,11 @@ impl Leader {
         Self { outer: Some(outer.standing.clone()), ..self }
     }
 
+    /// Returns a handle that makes its own requests through `client`, so that they stay off the elector's connections.
+    pub(crate) fn with_client(self, client: &Client, namespace: &str) -> Self {
+        Self { api: Api::namespaced(client.clone(), namespace), ..self }
+    }
+
     /// Returns the current state of the election.
     #[must_use]
     pub fn standing(&self) -> ElectionState {
@@ -135,6 +143,12 @@ pub struct Elector<C> {
     failing: bool,
     /// Whether several processes hold the Lease under one identity.
     joint: bool,
+    /// Whether the election continues when leadership runs out.
+    rejoins: bool,
+    /// Recent response times of reads.
+    reads: Latency,
+    /// Recent response times of writes, and delays of this process.
+    writes: Latency,
 }
 
 impl<C: Clock> Elector<C> {
@@ -148,18 +162,36 @@ impl<C: Clock> Elector<C> {
         let pause = Duration::from_millis(settings.timing.retry_ms());
         let releases = Some(Releases::of(api.clone(), &settings, pause));
         let leader = Leader { standing: receiver, api: api.clone(), name: settings.name.clone(), outer: None };
-        let elector =
-            Self { api, settings, clock, machine, last: None, standing, releases, failing: false, joint: false };
+        let elector = Self {
+            api,
+            settings,
+            clock,
+            machine,
+            last: None,
+            standing,
+            releases,
+            failing: false,
+            joint: false,
+            rejoins: false,
+            reads: Latency::default(),
+            writes: Latency::default(),
+        };
         (elector, leader)
     }
 
     /// Lets this process hold the Lease together with all others that have the same identity. Each renews it, and counts
-    /// its validity from its own renewals, so together they exclude every other identity.
+    /// its validity from before the last renewal that it has seen, so together they exclude every other identity.
     ///
     /// A joint Lease must expire. Never cancel the token of [`Self::run`], because the others may still be acting.
     #[must_use]
     pub fn joint(self) -> Self {
-        Self { joint: true, ..self }
+        Self { joint: true, machine: self.machine.joint(), ..self }
+    }
+
+    /// Keeps this process in the election when its leadership runs out. It leads again after its next renewal, and
+    /// [`Self::run`] fails only if the Lease has had another holder.
+    pub(crate) fn rejoining(self) -> Self {
+        Self { rejoins: true, ..self }
     }
 
     /// Acquires and renews the Lease until leadership is lost or `end` is cancelled.
@@ -168,7 +200,7 @@ impl<C: Clock> Elector<C> {
     /// Drop the future instead to let the Lease expire.
     ///
     /// # Errors
-    /// [`Lost`] if this process was the leader and no longer is. It must stop acting and exit.
+    /// [`Lost`] if this process was the leader and no longer is. It must stop acting.
     pub async fn run(mut self, end: CancellationToken) -> Result<Outcome, Lost> {
         let mut ending = false;
         let mut input = Input::Tick;
@@ -181,6 +213,12 @@ impl<C: Clock> Elector<C> {
                 effect = self.step(Input::Shutdown);
             }
             input = match effect {
+                Effect::Stop(Outcome::Lost(Lost::Validity)) if self.rejoins => {
+                    let lease = &self.settings.name;
+                    tracing::warn!(lease, "the Lease was not renewed in time; not acting until it is renewed");
+                    self.machine.rejoin();
+                    Input::Tick
+                }
                 Effect::Stop(Outcome::Lost(lost)) => return Err(lost),
                 Effect::Stop(outcome) => return Ok(outcome),
                 Effect::Sleep { ms } if ending => {
@@ -188,7 +226,11 @@ impl<C: Clock> Elector<C> {
                     Input::Tick
                 }
                 Effect::Sleep { ms } => {
+                    let due = self.clock.now().plus_ms(ms);
                     ending = self.sleep(ms, &end).await;
+                    // A process that gets no CPU time delays its renewals as a slow API server does.
+                    let now = self.clock.now();
+                    self.writes.observe(now, now.since_ms(due));
                     if ending { Input::Shutdown } else { Input::Tick }
                 }
                 call => self.perform(call).await,
@@ -199,7 +241,11 @@ impl<C: Clock> Elector<C> {
     /// Passes `input` to the election state machine and publishes the new leadership state. This happens before the
     /// returned action, such as a Lease request, is performed.
     fn step(&mut self, input: Input) -> Effect {
-        let effect = self.machine.step(self.clock.now(), input);
+        let now = self.clock.now();
+        // A standby makes no writes, so it learns their latency from the leader's lease duration.
+        self.writes.adopt(now, self.machine.allowance_of_others_ms());
+        self.machine.allow(self.writes.allowance_ms(now).max(self.reads.allowance_ms(now)));
+        let effect = self.machine.step(now, input);
         let lease = self.machine.lease();
         let new = ElectionState {
             leader_until: self.machine.leader_until(),
@@ -260,16 +306,30 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Performs one Lease request, with a timeout of one retry period.
+    /// Performs one Lease request. Its timeout is one retry period, plus the allowance for recent slow responses.
     async fn call(&mut self, effect: Effect) -> Result<Input, CallError> {
-        let limit_ms = self.settings.timing.retry_ms();
         let (reads, replaces) = (matches!(effect, Effect::Get), matches!(effect, Effect::Replace { .. }));
-        let clock = Arc::clone(&self.clock);
+        let started = self.clock.now();
+        let allowance_ms = if reads { self.reads } else { self.writes }.allowance_ms(started);
+        let limit_ms = self.settings.timing.retry_ms().saturating_add(allowance_ms);
+        let left_ms = self.machine.leader_until().map(|until| until.since_ms(started)).filter(|ms| *ms < limit_ms);
+        let (clock, standing) = (Arc::clone(&self.clock), self.standing.clone());
+        let timeout = async move {
+            if let Some(left_ms) = left_ms {
+                clock.sleep_ms(left_ms).await;
+                standing.send_modify(|state| state.leader_until = None);
+            }
+            clock.sleep_ms(limit_ms.saturating_sub(left_ms.unwrap_or(0))).await;
+        };
         let response = select! {
             biased;
             response = self.request(effect) => response,
-            () = clock.sleep_ms(limit_ms) => Err(CallError::Timeout(limit_ms)),
+            () = timeout => Err(CallError::Timeout(limit_ms)),
         };
+        let now = self.clock.now();
+        let latency = if reads { &mut self.reads } else { &mut self.writes };
+        latency.observe(now, now.since_ms(started));
+        deadline::observe(now.since_ms(started));
         match response {
             Ok(None) => Ok(Input::Observed(None)),
             Ok(Some(lease)) => {

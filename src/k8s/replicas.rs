@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::deadline::{CallError, call};
+use super::deadline::{CallError, call, extended};
 
 /// Label with the number of shards. Replicas with different numbers ignore each other.
 const LABEL: &str = "mysql.baton.dev/shards";
@@ -75,7 +75,7 @@ impl ReplicaList {
             let Some(pod) = name.strip_prefix(&self.prefix) else { continue };
             let unchanged = before.get(&name).filter(|(seen, _)| *seen == version);
             let since = unchanged.map_or_else(Instant::now, |(_, since)| *since);
-            if since.max(working_since).elapsed() > self.timeout {
+            if since.max(working_since).elapsed() > extended(self.timeout) {
                 self.delete(&name, version.clone()).await;
             } else if let Some(replica) =
                 lease.annotations().get(ANNOTATION).and_then(|it| serde_json::from_str(it).ok())

@@ -9,14 +9,13 @@ use std::{
 };
 
 use futures::future::join_all;
-use kube::Client;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use super::{Settings, Sharding, controllers::Controllers};
+use super::{Elections, Settings, Sharding, controllers::Controllers};
 use crate::{
     controllers::{shards::Shards, shared::Shared, tasks::spawn},
     core::{
@@ -64,7 +63,7 @@ pub(super) struct Coordinator {
     pub(super) shards: Shards,
     pub(super) sharding: Sharding,
     pub(super) settings: Settings,
-    pub(super) lease_client: Client,
+    pub(super) elections: Elections,
     pub(super) controllers: Controllers,
     /// Releases the shards' Leases. It is cancelled after all tasks that act on servers have stopped.
     pub(super) release: CancellationToken,
@@ -77,13 +76,14 @@ impl Coordinator {
         let (lease, timing) = ((settings.lease_namespace.as_str(), settings.lease_name.as_str()), settings.timing);
         let gone_after = Duration::from_millis(timing.lease_ms()) * 2;
         let mut list =
-            ReplicaList::new(self.lease_client.clone(), lease, &settings.pod_name, self.shards.count(), gone_after);
+            ReplicaList::new(self.shared.client.clone(), lease, &settings.pod_name, self.shards.count(), gone_after);
         // A replica that cannot use the Leases of the shards must not hold the main one, which would block a single
         // leader. That happens when a rollback removes its permissions.
         let (listed, mut is_listed) = watch::channel(false);
+        let elections = self.elections.clone();
         let mut joint = spawn(async move {
             let _listed = is_listed.wait_for(|listed| *listed).await.is_ok();
-            joint.joint().run(CancellationToken::new()).await
+            Box::pin(elections.run(joint.joint(), CancellationToken::new())).await
         });
         tokio::select! {
             lost = &mut joint => return lost.unwrap_or(Err(Lost::Validity)),
@@ -94,7 +94,8 @@ impl Coordinator {
         Ok(Outcome::Released)
     }
 
-    /// Follows the assignment. Returns if this replica was `listed`, has not been for `gone_after`, and leads nothing.
+    /// Follows the assignment. Returns if this replica was `listed`, has not been for `gone_after` because the API server
+    /// refuses its requests, and leads nothing.
     async fn balance(
         &self,
         list: &mut ReplicaList,
@@ -118,8 +119,12 @@ impl Coordinator {
                 Err(error) if !failing => {
                     tracing::warn!(%error, "failed to list the operator replicas; the shards stay as they are")
                 }
-                Err(_) if own.led.is_empty() && listed_at.is_some_and(|at| at.elapsed() > gone_after) => return,
-                Err(_) => {}
+                Err(error) => {
+                    let unlisted = listed_at.is_some_and(|at| at.elapsed() > gone_after);
+                    if error.is_refusal() && own.led.is_empty() && unlisted {
+                        return;
+                    }
+                }
             }
             failing = replicas.is_err();
             sleep(ROUND.max(Duration::from_millis(self.settings.timing.retry_ms()))).await;
@@ -199,14 +204,15 @@ impl Coordinator {
             identity: lease::identity(&self.settings.pod_name),
             timing,
         };
-        let (elector, leader) = Elector::new(self.lease_client.clone(), lease, Arc::new(self.shared.clock.clone()));
+        let (elector, leader) = Elector::new(self.elections.client.clone(), lease, Arc::new(self.shared.clock.clone()));
+        let leader = leader.with_client(&self.shared.client, &self.settings.lease_namespace);
         let (shared, end) = (self.shared.in_shard(shard, leader.within(&self.shared.leader)), CancellationToken::new());
         // A standby joins the election late, so that the assigned leader gets a Lease that is free.
-        let (delay, release) =
-            (Duration::from_millis(if preferred { 0 } else { timing.lease_ms() }), self.release.clone());
-        let election = async move {
+        let delay = Duration::from_millis(if preferred { 0 } else { timing.lease_ms() });
+        let elections = self.elections.clone();
+        let election = move |release: CancellationToken| async move {
             if timeout(delay, release.cancelled()).await.is_err()
-                && let Err(lost) = elector.run(release).await
+                && let Err(lost) = Box::pin(elections.run(elector, release)).await
             {
                 tracing::warn!(shard, reason = %lost, "lost the Lease of the shard");
             }
@@ -220,17 +226,21 @@ impl Coordinator {
 
 /// Runs the election and the controllers of one term. A term that is given up stops renewing its Lease and lets it
 /// expire, so that no action of it can overlap with the next leader's.
-async fn run_term(
+async fn run_term<F: Future<Output = ()>>(
     shared: Shared,
     controllers: Controllers,
-    election: impl Future<Output = ()>,
+    election: impl FnOnce(CancellationToken) -> F,
     end: CancellationToken,
     release: CancellationToken,
 ) {
+    let stopped = CancellationToken::new();
+    let election = election(stopped.clone());
     let controllers = async {
         let running = controllers.start(&shared);
         release.cancelled().await;
         drop(running);
+        // The election releases the Lease only now that the controllers have stopped.
+        stopped.cancel();
         pending::<()>().await;
     };
     let leading = async {
@@ -238,7 +248,6 @@ async fn run_term(
             sleep(shared.leadership_left()).await;
         }
     };
-    // In this order, the controllers stop before the election releases the Lease.
     tokio::select! {
         biased;
         () = controllers => {}

@@ -61,12 +61,8 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("F37-slow", 120, "every API request is delayed by 1 s", move |name| {
             with_api_faults(name, |_, _| Some(Trouble::Fault(Fault::Delay(1000))))
         }),
-        scenario(
-            "F37-slower",
-            120,
-            "API requests are delayed by 5 s once a failover starts: one promotion, after the delays end",
-            slower,
-        ),
+        scenario("F37-slower", 120, "API requests are delayed by 5 s once a failover starts: one promotion", slower),
+        scenario("F37-writes", 180, "every API write takes 3 s, also those of the Lease: one failover", slow_writes),
         scenario("F37-replayed", 90, "watches deliver every event twice, and replay old ones", move |name| {
             with_api_faults(name, watches(Trouble::Replayed))
         }),
@@ -109,6 +105,32 @@ pub fn lose_api(bed: &Testbed) -> anyhow::Result<()> {
         pod.host.part(&[bed.outside], Cut::Both)?;
     }
     Ok(())
+}
+
+/// Delays each write of the operators, including those of the Lease, by `least_ms` to `most_ms`.
+pub fn slow_down_writes(bed: &Testbed, least_ms: u64, most_ms: u64) {
+    for pod in &bed.pods {
+        let mut number = 0_u32;
+        pod.api.trouble(move |call| {
+            number += 1;
+            let extra_ms = u64::from(number.wrapping_mul(2_654_435_761) >> 16) % (most_ms - least_ms + 1);
+            call.writes().then_some(Trouble::Fault(Fault::Delay(least_ms + extra_ms)))
+        });
+    }
+}
+
+async fn slow_writes(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    slow_down_writes(&bed, 3000, 3000);
+    bed.quiet(20).await?;
+    let leader = bed.leader().await?.number;
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    ensure!(bed.leader().await?.number == leader, "the leader has changed; {}", bed.logs());
+    ensure!(bed.pods.iter().all(|pod| pod.starts() == 1), "an operator has restarted; {}", bed.logs());
+    bed.bring_back(0).await?;
+    bed.verify(Expect { report_within_s: None, waits: true, ..Expect::default() }).await
 }
 
 async fn outage(name: String) -> anyhow::Result<Report> {
@@ -237,9 +259,8 @@ where
     bed.verify(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
 }
 
-/// Delays every request by 5 s once the failover starts. Requests for a record time out after 2 s and those for the
-/// Lease after 0.4 s, so the leader loses the Lease and no replica acquires it. The delayed requests are still executed
-/// after their sender has lost leadership, the last ones when another replica is already the leader.
+/// Delays every request by 5 s once the failover starts. The first requests time out, so the leader loses the Lease
+/// until its timeouts have grown. The delayed requests are still executed after their sender has lost leadership.
 async fn slower(name: String) -> anyhow::Result<Report> {
     let mut bed = Testbed::new(&name, Setup::default()).await?;
     let begun = Arc::new(AtomicBool::new(false));

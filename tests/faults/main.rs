@@ -19,6 +19,7 @@ mod long;
 mod managed;
 mod network;
 mod operators;
+mod overload;
 mod pod;
 mod points;
 mod preferred;
@@ -94,6 +95,15 @@ async fn every_fault_is_survived() {
     let wanted = std::env::var("BATON_FAULTS").unwrap_or_default();
     let times = std::env::var("BATON_TIMES").ok().map_or(1, |times| times.parse().expect("BATON_TIMES is a number"));
     scenario::run(all(), |name| scenario::wants(&wanted, name), times).await;
+}
+
+/// Runs `BATON_TIMES` switchovers and as many kills of the primary, 50 by default, on a quiet and on an overloaded machine.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes hours: make test-overload"]
+async fn overload_only_slows_recoveries_down() {
+    let times = std::env::var("BATON_TIMES").ok().map_or(50, |times| times.parse().expect("BATON_TIMES is a number"));
+    assert!(times > 0, "BATON_TIMES must be at least 1");
+    overload::run(times).await;
 }
 
 /// Runs the soak test for `BATON_SOAK_HOURS` hours. `BATON_SEED` determines the sequence of faults.

@@ -233,13 +233,15 @@ async fn cut_off(name: String, gone: bool) -> anyhow::Result<Report> {
         bed.bring_back(0).await?;
         return bed.verify(expect).await;
     }
-    let ended = async |_: &Testbed| Ok(leader.starts() > starts);
-    bed.until("the old leader to exit", TIMEOUT, ended).await?;
     bed.heal()?;
     let healed = Instant::now();
     let fenced = async |bed: &Testbed| Ok(!is_writable(bed.server(0)).await?);
     bed.until("the old primary to be fenced", TIMEOUT, fenced).await?;
     let fenced_ms = healed.elapsed().as_millis();
+    let standby =
+        async |_: &Testbed| Ok(std::fs::read_to_string(leader.log_file())?.contains("continuing as a standby"));
+    bed.until("the old leader to become a standby", TIMEOUT, standby).await?;
+    ensure!(leader.starts() == starts, "the old leader has restarted");
     let report = bed.verify(expect).await?;
     Ok(report.with_note(format!("fenced {fenced_ms} ms after it returned")))
 }

@@ -28,10 +28,10 @@ const GROWTH_PART: u64 = 10;
 /// Number of samples after which a process has run long enough to evaluate its memory growth.
 const LONG: usize = 12;
 
-/// Whether the faults may cost the leading operator its Lease. An operator exits when it loses the Lease.
+/// Whether the faults may cost the leading operator its Lease. An operator replaces all its tasks after another has led.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Leader {
-    /// The operators restart often. Shows that a leader change causes no failover.
+    /// The leader changes often. Shows that a leader change causes no failover.
     Changes,
     /// The first operator leads for the whole run. Shows that a long-lived process does not leak memory.
     Stays,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::lose_api,
+    api::{lose_api, slow_down_writes},
     invariants::{Expect, LEADER_MS, Report, is_writable},
     operators::frozen,
     scenario::{Scenario, scenario},
@@ -60,6 +60,7 @@ pub fn scenarios() -> Vec<Scenario> {
             |name| api_lost(name, false),
         ),
         scenario("S36-behind", 120, "like S36, and the target still lacks transactions", |name| api_lost(name, true)),
+        scenario("S37", 180, "API writes start to take 3 s as the switchover is requested: it succeeds", slow_api),
     ]
 }
 
@@ -119,6 +120,15 @@ async fn plain_switchover(name: String, setup: Setup) -> anyhow::Result<Report> 
     let block_ms = status["writeBlockMs"].as_i64().context("the MysqlSwitchover has no writeBlockMs")?;
     let report = bed.verify(Expect::default()).await?;
     Ok(report.with_note(format!("writeBlockMs is {block_ms}")))
+}
+
+async fn slow_api(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    slow_down_writes(&bed, 3000, 3000);
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
+    ended(&bed.switchover_finished("drill").await?, "Succeeded").with_context(|| bed.logs())?;
+    bed.verify(Expect { report_within_s: None, waits: true, ..Expect::default() }).await
 }
 
 async fn there_and_back(name: String) -> anyhow::Result<Report> {

@@ -140,23 +140,22 @@ async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode";
     let frozen = Frozen::now();
-    assert_eq!(
-        fixture.operator.ended(Duration::from_secs(20)).await,
-        Some(3),
-        "the operator must exit when it loses leadership: {}",
-        fixture.log()
-    );
-    // Restart the operator whenever it exits, as a kubelet would.
-    for _ in 0..4 {
-        fixture.restart();
-        for _ in 0..15 {
-            sleep(Duration::from_secs(1)).await;
-            assert_eq!(topology.servers[0].value(writable).await.unwrap(), "1");
-            if !fixture.operator.is_running() {
-                fixture.restart();
-            }
-        }
+    fixture.until("no longer leading", async || fixture.metric("baton_leader ") < 0.5).await;
+    for _ in 0..15 {
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(topology.servers[0].value(writable).await.unwrap(), "1");
+        assert!(fixture.operator.is_running(), "the operator must stay a standby: {}", fixture.log_tail());
     }
+    drop(frozen);
+    fixture.until("leading again", async || fixture.metric("baton_leader ") > 0.5).await;
+
+    let holder = json!({ "spec": { "holderIdentity": "other", "leaseDurationSeconds": 6 } }).to_string();
+    run("kubectl", &["-n", fixture.namespace(), "patch", "lease", "baton", "--type", "merge", "-p", &holder]).unwrap();
+    let standby = async || !fixture.logged("lost leadership; continuing as a standby", "reason").is_empty();
+    fixture.until("a standby", standby).await;
+    fixture.until("leading after the other holder", async || fixture.metric("baton_leader ") > 0.5).await;
+
+    let frozen = Frozen::now();
     // A second SIGTERM must end the process without waiting for the unreachable API server.
     fixture.operator.signal(Signal::Terminate).unwrap();
     sleep(Duration::from_millis(100)).await;

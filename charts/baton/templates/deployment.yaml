@@ -200,19 +200,20 @@ spec:
               # Requests keep arriving until every node has removed the pod from its Service endpoints.
               sleep:
                 seconds: 3
+          # A restart does not help a process that gets no CPU time. One that hangs gives up its Lease by itself.
           livenessProbe:
             httpGet:
               path: /healthz
               port: health
             periodSeconds: 10
-            timeoutSeconds: 3
-            failureThreshold: 3
+            timeoutSeconds: 10
+            failureThreshold: 30
           readinessProbe:
             httpGet:
               path: /readyz
               port: health
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: 10
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:

@@ -60,7 +60,7 @@ pub struct MysqlSwitchoverSpec {
     pub dry_run: bool,
 
     /// Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
-    /// makes the old primary writable again. Default: 3s.
+    /// makes the old primary writable again. Up to 10s of waiting for a slow API server do not count. Default: 3s.
     #[serde(default = "max_write_block")]
     pub max_write_block: Duration,
 

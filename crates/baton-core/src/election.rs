@@ -7,7 +7,7 @@
 //! paused. It assumes that no process's clock runs `lease / deadline` times as fast as another's.
 //! `crates/baton-core/tests/model/election.rs` checks it exhaustively.
 //!
-//! The guarantee rests on four rules:
+//! The guarantee rests on five rules:
 //!
 //! - Every update is conditional on the UID and resource version of the Lease that it was based on.
 //! - Validity is counted from before the renewal was sent, and is shorter than the time that others wait.
@@ -15,15 +15,21 @@
 //! - Creating the Lease never grants leadership. A missing Lease may have been deleted under a live leader, and a
 //!   create is conditional only on absence, which can recur. The Lease is therefore created without a holder, and must
 //!   expire like any other.
+//! - The lease duration grows while the API server is slow, and others wait for the duration that the Lease states. A
+//!   renewal never states a duration that is too short for the validity that an earlier one granted.
 
+mod latency;
 mod record;
 #[cfg(test)]
 mod tests;
 mod timing;
 
+#[doc(hidden)]
+pub use latency::Latency;
 pub use record::{Claim, Record, Version};
 pub use timing::{LEASE_MS_MAX, Timing, TimingError};
 
+use self::latency::ALLOWANCE_MAX_MS;
 use super::{
     model::time::Mono,
     rules::{Rule, holds},
@@ -73,7 +79,7 @@ pub enum Effect {
 /// Final result of the election for this process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Leadership was lost. The process must stop acting and exit.
+    /// Leadership was lost. The process must stop acting.
     Lost(Lost),
     /// The Lease was released. Another process can acquire it immediately.
     Released,
@@ -99,7 +105,7 @@ pub enum Lost {
 
 /// Election state of one process.
 ///
-/// The fields are public so that the model checker can shift their timestamps; behavior depends only on time
+/// Most fields are public so that the model checker can shift their timestamps; behavior depends only on time
 /// differences. All other code calls [`Election::step`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Election {
@@ -123,6 +129,14 @@ pub struct Election {
     pub reread: bool,
     /// End of this process's leadership. See [`Election::leader_until`].
     pub leader_until: Option<Mono>,
+    /// Extra time that the API server's slow responses need, in milliseconds.
+    allowance_ms: u64,
+    /// Whether leadership has run out, and no other process is known to have held the Lease since.
+    lapsed: bool,
+    /// Whether several processes hold the Lease under one identity.
+    joint: bool,
+    /// A time at or after which `seen` was the current state of the Lease. Kept only for a joint Lease.
+    current_at: Mono,
 }
 
 /// An observed state of the Lease, and the time since which it is known to be unchanged.
@@ -184,7 +198,40 @@ impl Election {
             round: Mono::default(),
             reread: false,
             leader_until: None,
+            allowance_ms: 0,
+            lapsed: false,
+            joint: false,
+            current_at: Mono::default(),
         }
+    }
+
+    /// Lets this process hold the Lease together with all others that have the same identity. A renewal by any of them
+    /// counts for all, and none shortens the lease duration, on which the others' validity rests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn joint(self) -> Self {
+        Self { joint: true, ..self }
+    }
+
+    /// Extends the next renewals by `allowance_ms`, from [`Latency::allowance_ms`].
+    #[doc(hidden)]
+    pub fn allow(&mut self, allowance_ms: u64) {
+        self.allowance_ms = allowance_ms;
+    }
+
+    /// Returns the allowance by which other processes have extended the Lease, in milliseconds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowance_of_others_ms(&self) -> u64 {
+        let theirs = self.lease().filter(|record| self.joint || !record.is_held_by(&self.me));
+        theirs.map_or(0, |record| self.timing.allowance_ms(record.duration_s()))
+    }
+
+    /// Continues after [`Lost::Validity`]. The process leads again if the Lease has had no other holder in between.
+    /// Otherwise the election ends with [`Lost::Taken`], because what the process knows as leader is outdated.
+    #[doc(hidden)]
+    pub fn rejoin(&mut self) {
+        (self.stage, self.unsure, self.lapsed) = (Stage::Running, true, true);
     }
 
     /// Returns the time, on this process's clock, until which it is certain to be the only leader. The caller may act
@@ -249,6 +296,10 @@ impl Election {
     /// rejects every write.
     fn reread_lease(&mut self, now: Mono) -> Effect {
         self.unsure = true;
+        if self.joint && !self.reread {
+            // The validity of a joint holder can count from the start of this read.
+            self.round = now;
+        }
         if std::mem::replace(&mut self.reread, true) { self.sleep(now) } else { self.read() }
     }
 
@@ -258,11 +309,28 @@ impl Election {
             Some(last) if version(&last.record) == version(&record) => last.since,
             _ => now,
         };
-        self.seen = Some(Seen { record: record.clone(), since });
+        let last = self.seen.replace(Seen { record: record.clone(), since }).and_then(|seen| seen.record);
+        let continued = |record: &&Record| last.as_ref().is_some_and(|last| record.continues(last));
+        let own = record.as_ref().filter(continued).filter(|record| record.is_held_by(&self.me));
+        let superseded = self.lapsed && own.is_none();
         self.unsure = false;
+        if self.joint {
+            // The new version was written after the last one was current, so others wait from a later time than that.
+            let from = std::mem::replace(&mut self.current_at, self.round);
+            if let Some(own) = own.filter(|_| self.stage == Stage::Running && version(&last) != version(&record)) {
+                self.lead(now, from, own.duration_s());
+                // A slow write would lose against the holder that is renewing, and delay the next read.
+                if self.allowance_ms > 0 && self.leader_until.is_some() {
+                    return self.sleep(now);
+                }
+            }
+        }
         match (self.stage, record) {
             (Stage::Releasing(_), Some(record)) if record.is_held_by(&self.me) => self.release(now, &record),
             (Stage::Releasing(_), _) => self.end(Outcome::NotHeld),
+            (_, record) if superseded => {
+                self.end(Outcome::Lost(Lost::Taken { holder: record.and_then(|record| record.holder) }))
+            }
             (_, Some(record)) if self.leader_until.is_some() && !record.is_held_by(&self.me) => {
                 self.end(Outcome::Lost(Lost::Taken { holder: record.holder }))
             }
@@ -273,7 +341,7 @@ impl Election {
     /// Acquires or renews the Lease if it is ours or free. Otherwise waits for it to expire.
     fn take_or_wait(&mut self, now: Mono, record: Option<&Record>, since: Mono) -> Effect {
         let Some(record) = record else {
-            return self.write(now, Claim::unheld(self.timing));
+            return self.write(now, Claim::unheld(self.timing.extended(self.allowance_ms)));
         };
         // If the Lease was deleted and recreated without a holder, the leader need not wait for it to expire: no other
         // leader can exist while its own leadership is valid.
@@ -290,7 +358,14 @@ impl Election {
     fn hold(&mut self, now: Mono) -> Effect {
         match self.lease() {
             Some(record) => {
-                let claim = Claim::hold(&self.me, self.timing, record);
+                // A joint Lease must also suit holders that are slower than this one, and delays no takeover of a shard.
+                let allowance_ms =
+                    if self.joint && self.allowance_ms > 0 { ALLOWANCE_MAX_MS } else { self.allowance_ms };
+                let wanted_s = self.timing.extended(allowance_ms).lease_s();
+                let granted = self.leader_until.filter(|_| holds(Rule::Validity));
+                let granted_s = self.timing.covering_s(granted.map_or(0, |until| until.since_ms(now)));
+                let shared_s = if self.joint && record.is_held_by(&self.me) { record.duration_s() } else { 0 };
+                let claim = Claim::hold(&self.me, wanted_s.max(granted_s).max(shared_s), record);
                 self.write(now, claim)
             }
             None => self.read(),
@@ -317,17 +392,26 @@ impl Election {
         let record = claim.into_record(version);
         self.seen = Some(Seen { record: Some(record.clone()), since: now });
         self.unsure = false;
+        if self.joint {
+            self.current_at = started;
+        }
         if !held {
             return self.take_or_wait(now, Some(&record), now);
         }
         let from = if holds(Rule::Validity) { started } else { now.plus_ms(self.timing.deadline_ms()) };
-        let until = from.plus_ms(self.timing.deadline_ms());
+        self.lead(now, from, record.duration_s());
+        self.sleep(now)
+    }
+
+    /// Extends leadership for a renewal with the duration `duration_s` that was written no earlier than `from`.
+    fn lead(&mut self, now: Mono, from: Mono, duration_s: u32) {
+        let deadline_ms = self.timing.extended(self.allowance_ms).deadline_ms();
+        let until = from.plus_ms(deadline_ms.min(self.timing.validity_ms(duration_s)));
         // A renewal whose response arrives after the renew deadline does not make this process the leader. The next
         // renewal may.
         if until > now {
-            self.leader_until = Some(until);
+            (self.leader_until, self.lapsed) = (self.leader_until.max(Some(until)), false);
         }
-        self.sleep(now)
     }
 
     /// Sleeps until the next election attempt or the end of leadership, whichever comes first.
@@ -343,7 +427,7 @@ impl Election {
     fn shut_down(&mut self, now: Mono, call: &Call) -> Effect {
         self.leader_until = None;
         self.unsure |= call.is_write();
-        self.stage = Stage::Releasing(now.plus_ms(self.timing.deadline_ms()));
+        self.stage = Stage::Releasing(now.plus_ms(self.timing.extended(self.allowance_ms).deadline_ms()));
         self.round = now;
         self.reread = false;
         match self.lease() {

@@ -95,6 +95,16 @@ impl<W: ClusterPorts> Runner<W> {
         self.machine.readdress(snapshot, policy);
     }
 
+    /// Adds replicas that have responded only now. See [`Machine::admit_late_replicas`].
+    pub(crate) fn admit_late_replicas(&mut self, snapshot: &Snapshot) {
+        self.machine.admit_late_replicas(snapshot);
+    }
+
+    /// Returns whether this is a switchover that has not blocked writes. See [`Machine::can_start_over`].
+    pub(crate) fn can_start_over(&self) -> bool {
+        self.machine.can_start_over()
+    }
+
     /// Proceeds without servers that a user declared permanently gone. See [`Machine::declare_gone`].
     pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
         self.machine.declare_gone(gone, snapshot, policy)

@@ -459,12 +459,12 @@ spec:
                     sleep:
                       seconds: 3
                 livenessProbe:
-                  failureThreshold: 3
+                  failureThreshold: 30
                   httpGet:
                     path: /healthz
                     port: health
                   periodSeconds: 10
-                  timeoutSeconds: 3
+                  timeoutSeconds: 10
                 name: baton
                 ports:
                 - containerPort: 9090
@@ -476,7 +476,7 @@ spec:
                     path: /readyz
                     port: health
                   periodSeconds: 2
-                  timeoutSeconds: 2
+                  timeoutSeconds: 10
                 resources:
                   limits:
                     memory: 256Mi

@@ -1,6 +1,6 @@
 //! Starts a switchover when the primary's pod is being deleted and has the label `mysql.baton.dev/on-deletion:
 //! SwitchOver`. The primary keeps serving while its `preStop` hook waits. The operator creates an ordinary
-//! MysqlSwitchover, as a user would.
+//! MysqlSwitchover, as a user would, and repeats one that was rolled back.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::{
     controllers::{
         cluster::validate::Desired,
-        failover::switchovers::{self, Switchovers},
+        failover::switchovers::{self, DeletionSwitchover, Switchovers},
         routing::RouteContext,
     },
     core::{
@@ -19,14 +19,14 @@ use crate::{
     },
 };
 
-/// Retry interval for creating the MysqlSwitchover. It is short because the pod's grace period is limited.
+/// Interval for creating and checking the MysqlSwitchover. It is short because the pod's grace period is limited.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Primary whose pod is being deleted and that needs a switchover.
 #[derive(Debug, PartialEq, Eq)]
 struct Leaving {
     primary: ServerAddr,
-    /// UID of the primary's pod. Each pod deletion causes one switchover, whatever its outcome.
+    /// UID of the primary's pod, from which the names of the switchovers are derived.
     pod: String,
     /// Best candidate whose own pod is not being deleted.
     to: ServerAddr,
@@ -47,7 +47,7 @@ fn due(desired: &Desired, view: &ClusterView) -> Option<Leaving> {
     (labeled && allowed && healthy).then_some(Leaving { primary, pod, to })
 }
 
-/// Creates one MysqlSwitchover for each deletion of a primary's pod.
+/// Requests a switchover for each deletion of a primary's pod.
 pub(crate) async fn run(mut context: RouteContext) {
     let switchovers = Switchovers::new(&context.shared.client, &context.key.namespace);
     let mut handled_pod = None;
@@ -56,16 +56,16 @@ pub(crate) async fn run(mut context: RouteContext) {
         let due = context.view.borrow_and_update().as_ref().and_then(|view| due(&desired, view));
         let due = due.filter(|leaving| handled_pod.as_ref() != Some(&leaving.pod));
         if let Some(Leaving { primary, pod, to }) = due.as_ref().filter(|_| context.shared.leads()) {
-            let creation = Box::pin(switchovers.before_deletion(&context.key, &desired.uid, (primary, pod), to));
+            let creation = Box::pin(switchovers.repeat_before_deletion(&context.key, &desired.uid, (primary, pod), to));
             match timeout(context.shared.leadership_left(), creation).await {
-                Ok(Ok(name)) => {
-                    handled_pod = Some(pod.clone());
+                Ok(Ok(DeletionSwitchover::Over)) => handled_pod = Some(pod.clone()),
+                Ok(Ok(DeletionSwitchover::Created(name))) => {
                     tracing::info!(cluster = %context.key, server = %primary, switchover = %name, "requested a switchover, because the pod of the primary is being deleted");
                 }
                 Ok(Err(error)) => {
                     tracing::warn!(cluster = %context.key, server = %primary, %error, "failed to create a MysqlSwitchover for a primary whose pod is being deleted; retrying")
                 }
-                Err(_) => {}
+                Ok(Ok(DeletionSwitchover::Open)) | Err(_) => {}
             }
         }
         let pause = if due.is_some() { RETRY } else { Duration::MAX };

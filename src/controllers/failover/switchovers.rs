@@ -47,6 +47,8 @@ const CHECK_RETRY_MS: u64 = 3000;
 /// Deadline of a switchover that is triggered by the deletion of the primary's pod. Few pods wait longer before they
 /// terminate.
 const DELETION_DEADLINE: Duration = Duration::from_secs(30);
+/// Number of switchovers that the operator requests for one purpose without a long pause, if they are rolled back.
+pub(crate) const ATTEMPTS_MAX: usize = 3;
 /// Time after a switchover is refused during which its hooks are still run. The limit keeps a hook that is added later
 /// from running for old refusals.
 const REFUSAL_HOOK_WINDOW: Duration = Duration::from_secs(600);
@@ -271,6 +273,23 @@ fn checked(object: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> 
     }
 }
 
+/// Returns the name of the switchover for the deletion of the pod with the UID `pod`. Attempts count from 1.
+fn deletion_name(cluster: &ClusterKey, pod: &str, attempt: usize) -> String {
+    let name = format!("{}-deletion-{}", cluster.name, pod.split('-').next().unwrap_or_default());
+    if attempt == 1 { name } else { format!("{name}-{attempt}") }
+}
+
+/// State of the switchovers for one deletion of a primary's pod.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum DeletionSwitchover {
+    /// The switchover with this name was just requested.
+    Created(String),
+    /// A switchover is waiting or running.
+    Open,
+    /// The last switchover has ended, and is not repeated.
+    Over,
+}
+
 /// Writes the status of switchovers.
 #[derive(Debug, Clone)]
 pub struct Switchovers {
@@ -309,7 +328,38 @@ impl Switchovers {
         (primary, pod): (&ServerAddr, &str),
         to: &ServerAddr,
     ) -> Result<String, CallError> {
-        let name = format!("{}-deletion-{}", cluster.name, pod.split('-').next().unwrap_or_default());
+        self.create_for_deletion(deletion_name(cluster, pod, 1), (cluster, uid), (primary, to)).await
+    }
+
+    /// Creates the switchover of [`Self::before_deletion`] if it does not exist, and another one if it was rolled back.
+    pub(crate) async fn repeat_before_deletion(
+        &self,
+        cluster: &ClusterKey,
+        uid: &str,
+        (primary, pod): (&ServerAddr, &str),
+        to: &ServerAddr,
+    ) -> Result<DeletionSwitchover, CallError> {
+        for attempt in 1..=ATTEMPTS_MAX {
+            let name = deletion_name(cluster, pod, attempt);
+            let Some(found) = call("read the MysqlSwitchover", self.api.get_opt(&name)).await? else {
+                let created = self.create_for_deletion(name, (cluster, uid), (primary, to)).await;
+                return created.map(DeletionSwitchover::Created);
+            };
+            match found.status.and_then(|status| status.phase) {
+                Some(SwitchoverPhase::RolledBack) => {}
+                Some(phase) if phase.finished() => break,
+                _ => return Ok(DeletionSwitchover::Open),
+            }
+        }
+        Ok(DeletionSwitchover::Over)
+    }
+
+    async fn create_for_deletion(
+        &self,
+        name: String,
+        (cluster, uid): (&ClusterKey, &str),
+        (primary, to): (&ServerAddr, &ServerAddr),
+    ) -> Result<String, CallError> {
         let spec = MysqlSwitchoverSpec {
             cluster_name: cluster.name.clone(),
             to: Some(to.to_string()),

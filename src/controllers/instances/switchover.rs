@@ -11,6 +11,7 @@ use crate::{
         FIELD_MANAGER, MysqlSwitchover, MysqlSwitchoverSpec,
         mysql_switchover::{MAX_WRITE_BLOCK, SwitchoverPhase},
     },
+    controllers::failover::switchovers::ATTEMPTS_MAX,
     core::{instances::state::Switchover, model::id::ServerAddr},
     k8s::apply::owned_by,
 };
@@ -21,15 +22,19 @@ const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
 const AFTER_REFUSAL: SignedDuration = SignedDuration::from_secs(60);
 /// The same for one that started and did not succeed. Each such attempt blocks writes.
 const AFTER_FAILURE: SignedDuration = SignedDuration::from_secs(300);
+/// The same after the first rollbacks in a row, whose cause is often brief, such as a slow API server.
+const AFTER_ROLLBACK: SignedDuration = SignedDuration::from_secs(10);
 
 fn prefix(cluster: &Cluster) -> String {
     format!("{}-update-", cluster.key.name)
 }
 
-/// Returns the latest switchover that the controller has requested.
-fn latest<'a>(cluster: &Cluster, all: &'a [MysqlSwitchover]) -> Option<&'a MysqlSwitchover> {
-    let prefix = prefix(cluster);
-    all.iter().filter(|one| one.name_any().starts_with(&prefix)).max_by_key(|one| one.creation_timestamp())
+/// Returns the switchovers that the controller has requested, the latest first.
+fn newest_first<'a>(prefix: &str, all: &'a [MysqlSwitchover]) -> Vec<&'a MysqlSwitchover> {
+    let mut own: Vec<_> = all.iter().filter(|one| one.name_any().starts_with(prefix)).collect();
+    own.sort_by_key(|one| one.creation_timestamp());
+    own.reverse();
+    own
 }
 
 fn phase(switchover: &MysqlSwitchover) -> Option<SwitchoverPhase> {
@@ -37,17 +42,29 @@ fn phase(switchover: &MysqlSwitchover) -> Option<SwitchoverPhase> {
 }
 
 pub(super) fn state(cluster: &Cluster, all: &[MysqlSwitchover], now: Timestamp) -> Switchover {
+    state_of(&prefix(cluster), all, now)
+}
+
+/// Returns the state of the switchovers. The names of the controller's own start with `prefix`.
+fn state_of(prefix: &str, all: &[MysqlSwitchover], now: Timestamp) -> Switchover {
     let due =
         |one: &&MysqlSwitchover| !one.spec.dry_run && one.spec.not_before.as_ref().is_none_or(|time| time.0 <= now);
     if all.iter().filter(due).any(|one| !phase(one).is_some_and(SwitchoverPhase::finished)) {
         return Switchover::Running;
     }
-    let failed = latest(cluster, all).and_then(|last| {
+    let own = newest_first(prefix, all);
+    let within = |last: &MysqlSwitchover, pause: SignedDuration| {
+        last.creation_timestamp().is_some_and(|created| now.duration_since(created.0) < pause)
+    };
+    let rollbacks = own.iter().take_while(|one| phase(one) == Some(SwitchoverPhase::RolledBack)).count();
+    if let Some(last) = own.first().filter(|_| (1..ATTEMPTS_MAX).contains(&rollbacks)) {
+        return if within(last, AFTER_ROLLBACK) { Switchover::Running } else { Switchover::Idle };
+    }
+    let failed = own.first().and_then(|last| {
         let phase = phase(last).filter(|phase| *phase != SwitchoverPhase::Succeeded)?;
         let pause = if phase == SwitchoverPhase::Refused { AFTER_REFUSAL } else { AFTER_FAILURE };
         let message = last.status.as_ref()?.message.as_deref().unwrap_or_default();
-        let recent = now.duration_since(last.creation_timestamp()?.0) < pause;
-        recent
+        within(last, pause)
             .then(|| format!("MysqlSwitchover {} ended as {phase:?} and will be repeated: {message}", last.name_any()))
     });
     failed.map_or(Switchover::Idle, Switchover::Failed)
@@ -56,7 +73,8 @@ pub(super) fn state(cluster: &Cluster, all: &[MysqlSwitchover], now: Timestamp) 
 /// Builds the next request. Its name depends on the epoch and on the previous request, so that a repeated step, or
 /// another leader, creates the same object.
 pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAddr) -> MysqlSwitchover {
-    let suffix = digest(&json!([cluster.uid, cluster.status.epoch, latest(cluster, all).and_then(ResourceExt::uid)]));
+    let previous = newest_first(&prefix(cluster), all).first().and_then(|last| last.uid());
+    let suffix = digest(&json!([cluster.uid, cluster.status.epoch, previous]));
     let spec = MysqlSwitchoverSpec {
         cluster_name: cluster.key.name.clone(),
         to: Some(to.to_string()),
@@ -72,4 +90,34 @@ pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAdd
     object.metadata.generate_name = Some(prefix(cluster));
     object.metadata.owner_references = Some(vec![owned_by(&cluster.key, &cluster.uid)]);
     object
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the state `after_s` seconds after the last of the switchovers, which are a second apart.
+    fn state_after(phases: &[&str], after_s: i64) -> Switchover {
+        let at = |second: usize| Timestamp::from_second(i64::try_from(second).unwrap()).unwrap();
+        let object = |(index, phase): (usize, &&str)| {
+            serde_json::from_value(json!({
+                "metadata": { "name": format!("shop-update-{index}"), "creationTimestamp": at(index).to_string() },
+                "spec": { "clusterName": "shop" },
+                "status": { "phase": phase },
+            }))
+            .unwrap()
+        };
+        let all: Vec<MysqlSwitchover> = phases.iter().enumerate().map(object).collect();
+        state_of("shop-update-", &all, at(phases.len() - 1) + SignedDuration::from_secs(after_s))
+    }
+
+    #[test]
+    fn rollback_blocks_the_update_only_the_third_time_in_a_row() {
+        let back = "RolledBack";
+        assert_eq!(state_after(&[back], 5), Switchover::Running);
+        assert_eq!(state_after(&[back, "Succeeded", back, back], 10), Switchover::Idle);
+        assert!(matches!(state_after(&[back, back, back], 299), Switchover::Failed(_)));
+        assert_eq!(state_after(&[back, back, back], 300), Switchover::Idle);
+        assert!(matches!(state_after(&["Failed"], 10), Switchover::Failed(_)));
+    }
 }

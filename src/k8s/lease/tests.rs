@@ -319,3 +319,88 @@ async fn joint_holders_keep_the_lease_together_and_exclude_every_other_identity(
         old = new;
     }
 }
+
+/// Lets `ms` pass, and returns for how many of them each contender led. Fails if two lead at once.
+async fn led_ms<C: Clock>(contenders: &[Contender<C>], ms: u64) -> Vec<u64> {
+    let mut led = vec![0; contenders.len()];
+    for _ in 0..ms / 50 {
+        pass(50).await;
+        assert!(contenders.iter().filter(|contender| contender.is_leader()).count() <= 1);
+        led.iter_mut().zip(contenders).filter(|(_, it)| it.is_leader()).for_each(|(ms, _)| *ms += 50);
+    }
+    led
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_replica_leads_steadily_while_writes_take_three_seconds() {
+    let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+    let start = |name| Contender::start_as(&server, &clock, name, Timing::FAST, Elector::rejoining);
+    let mut a = start("a");
+    a.leader_at().await;
+    pass(100).await;
+    let all = [a, start("b")];
+    let slow = |fault| all.iter().for_each(|contender| contender.connection.set(fault));
+    slow(Some(Fault::SlowWrites(3_000)));
+    led_ms(&all, 15_000).await;
+    assert_eq!(led_ms(&all, 120_000).await, [120_000, 0]);
+    assert_eq!(server.lease()["spec"]["leaseDurationSeconds"], 17);
+
+    all[0].task.abort();
+    led_ms(&all, 25_000).await;
+    assert_eq!(led_ms(&all, 30_000).await, [0, 30_000], "the standby takes over");
+    slow(None);
+    assert_eq!(led_ms(&all, 60_000).await, [0, 60_000]);
+    assert_eq!(server.lease()["spec"]["leaseDurationSeconds"], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn joint_holders_all_lead_although_only_one_wins_the_slow_writes() {
+    let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+    let all = [1_000, 2_000, 3_000, 3_000].map(|ms| {
+        let contender = Contender::start_as(&server, &clock, "8-shards", Timing::FAST, |it| it.joint().rejoining());
+        contender.connection.set(Some(Fault::SlowWrites(ms)));
+        contender
+    });
+    pass(20_000).await;
+    for _ in 0..1_000 {
+        pass(100).await;
+        assert!(all.iter().all(Contender::is_leader), "at {:?}", clock.now());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_resumes_after_an_outage_unless_another_replica_has_led() {
+    let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+    let mut a = Contender::start_as(&server, &clock, "a", Timing::FAST, Elector::rejoining);
+    a.leader_at().await;
+    a.connection.set(Some(Fault::Lost));
+    pass(2_100).await;
+    assert_eq!(a.leader.leader_until(), None, "the end of leadership is published while a request is pending");
+    a.connection.set(None);
+    a.leader_at().await;
+
+    a.connection.set(Some(Fault::Lost));
+    let mut b = Contender::start(&server, &clock, "b", Timing::FAST);
+    b.leader_at().await;
+    b.end.cancel();
+    assert_eq!(b.task.await.unwrap(), Ok(Outcome::Released));
+    a.connection.set(None);
+    assert_eq!(a.task.await.unwrap(), Err(Lost::Taken { holder: Some(String::new()) }));
+}
+
+#[tokio::test]
+async fn lease_is_renewed_while_the_other_tasks_are_blocked() {
+    let (server, thread) = (FakeServer::start(false), LeaseThread::start().unwrap());
+    let (client, connection) = thread.enter(|| server.client());
+    let (namespace, name) = ("ops".to_owned(), "baton".to_owned());
+    let settings =
+        Settings { namespace, name, identity: "a".to_owned(), timing: Timing::new(9_000, 6_000, 20).unwrap() };
+    let (elector, _leader) = Elector::new(client, settings, Arc::new(SystemClock::start()));
+    let mut election = std::pin::pin!(thread.run(elector.rejoining(), CancellationToken::new()));
+    assert!(futures::poll!(election.as_mut()).is_pending());
+    let started = std::time::Instant::now();
+    while connection.requests().iter().filter(|method| **method == Method::PUT).count() < 3 {
+        assert!(started.elapsed() < Duration::from_secs(25), "{:?}", connection.requests());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}

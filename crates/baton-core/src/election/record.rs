@@ -54,8 +54,20 @@ impl Record {
     /// Returns how long the Lease must be seen unchanged before it expires, in milliseconds. This is the longer of its
     /// own duration (the holder may have slower settings) and ours.
     pub(super) fn wait_ms(&self, timing: Timing) -> u64 {
-        let theirs_ms = self.duration_s.and_then(|s| u64::try_from(s).ok()).unwrap_or(0).saturating_mul(1_000);
+        let theirs_ms = u64::from(self.duration_s()).saturating_mul(1_000);
         theirs_ms.min(LEASE_MS_MAX).max(timing.lease_ms())
+    }
+
+    /// Returns `leaseDurationSeconds`, or 0 if it is missing or negative.
+    pub(super) fn duration_s(&self) -> u32 {
+        self.duration_s.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(0)
+    }
+
+    /// Checks whether the Lease has had the same holder ever since it was `earlier`.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        self.version.uid == earlier.version.uid
+            && self.holder() == earlier.holder()
+            && self.transitions == earlier.transitions
     }
 
     /// Returns `leaseTransitions`, or 0 if it is missing or negative.
@@ -79,10 +91,10 @@ pub struct Claim {
 
 impl Claim {
     /// Returns the content with which `identity` acquires or renews the Lease `last`.
-    pub(super) fn hold(identity: &str, timing: Timing, last: &Record) -> Self {
+    pub(super) fn hold(identity: &str, duration_s: u32, last: &Record) -> Self {
         let acquired = !last.is_held_by(identity);
         let transitions = last.transitions().saturating_add(u32::from(acquired));
-        Self { holder: identity.to_owned(), duration_s: timing.lease_s(), transitions, acquired }
+        Self { holder: identity.to_owned(), duration_s, transitions, acquired }
     }
 
     /// Returns the content of a new Lease: no holder, but not released. It expires one lease duration after it is first

@@ -52,7 +52,10 @@ fn effect_text(effect: &Effect) -> String {
 
 /// Runs a script for the process `me` with the fast timing (3 s, 2 s, 0.4 s).
 fn play(text: &str) {
-    let mut machine = Election::new(ME, Timing::FAST);
+    play_on(&mut Election::new(ME, Timing::FAST), text);
+}
+
+fn play_on(machine: &mut Election, text: &str) {
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (happened, wanted) = line.split_once("->").expect("a line has an arrow");
         let words: Vec<&str> = happened.split_whitespace().collect();
@@ -359,6 +362,74 @@ fn lease_of_an_earlier_process_in_the_same_pod_must_expire_first() {
         0    lease me_0 1 3s x7  -> sleep 400                        | follower
         3000 tick                -> get                              | follower
         3000 lease me_0 1 3s x7  -> replace 1 by me 3s x8 acquired   | follower
+        ",
+    );
+}
+
+/// Returns the election of a process that has acquired the Lease at time 0, with an allowance of `allowance_ms`.
+fn leader(mut machine: Election, allowance_ms: u64) -> Election {
+    machine.allow(allowance_ms);
+    for words in [&["tick"][..], &["lease", "-", "1", "1s", "x0"], &["wrote", "2"]] {
+        machine.step(Mono(0), input(words));
+    }
+    machine
+}
+
+#[test]
+fn extended_lease_shrinks_no_faster_than_the_validity_that_it_granted() {
+    let mut machine = leader(Election::new(ME, Timing::FAST), 9_000);
+    play_on(&mut machine, "400 tick -> replace 2 by me 17s x1 | leads until 11000");
+    machine.allow(0);
+    play_on(
+        &mut machine,
+        "
+        410   wrote 3 -> sleep 390               | leads until 11000
+        5000  tick    -> replace 3 by me 9s x1   | leads until 11000
+        5010  wrote 4 -> sleep 390               | leads until 11000
+        9500  tick    -> replace 4 by me 3s x1   | leads until 11000
+        9510  wrote 5 -> sleep 390               | leads until 11500
+        ",
+    );
+}
+
+#[test]
+fn allowance_that_grows_during_a_renewal_does_not_extend_that_renewal() {
+    let mut machine = leader(Election::new(ME, Timing::FAST), 0);
+    play_on(&mut machine, "400 tick -> replace 2 by me 3s x1 | leads until 2000");
+    machine.allow(4_500);
+    play_on(&mut machine, "1900 wrote 3 -> sleep 0 | leads until 2400");
+}
+
+#[test]
+fn lapsed_leader_resumes_only_if_the_lease_had_no_other_holder() {
+    let taken = |holder| format!("stop Lost(Taken {{ holder: {holder} }})");
+    for (found, effect) in [
+        ("lease me 3 3s x1", "replace 3 by me 3s x1".to_owned()),
+        ("lease b 3 3s x2", taken("Some(\"b\")")),
+        ("lease - 4 1s x2", taken("None")),
+        ("lease me 5 3s x3", taken("Some(\"me\")")),
+        ("absent", taken("None")),
+    ] {
+        let mut machine = leader(Election::new(ME, Timing::FAST), 0);
+        play_on(&mut machine, "2000 tick -> stop Lost(Validity) | follower");
+        machine.rejoin();
+        play_on(&mut machine, &format!("2000 tick -> get | follower\n2010 {found} -> {effect} | follower"));
+    }
+}
+
+#[test]
+fn renewal_by_another_joint_holder_counts_from_the_last_read_and_keeps_its_duration() {
+    play_on(
+        &mut leader(Election::new(ME, Timing::FAST).joint(), 0),
+        "
+        400  tick             -> replace 2 by me 3s x1 | leads until 2000
+        500  conflict         -> get                   | leads until 2000
+        510  lease me 3 3s x1 -> replace 3 by me 3s x1 | leads until 2000
+        600  conflict         -> sleep 300             | leads until 2000
+        900  tick             -> get                   | leads until 2000
+        910  lease me 4 9s x1 -> replace 4 by me 9s x1 | leads until 2500
+        950  conflict         -> get                   | leads until 2500
+        960  lease me 4 9s x1 -> replace 4 by me 9s x1 | leads until 2500
         ",
     );
 }

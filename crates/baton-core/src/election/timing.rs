@@ -84,10 +84,38 @@ impl Timing {
         self.deadline_ms
     }
 
-    /// Returns the retry period: the interval between attempts and the timeout of each request, in milliseconds.
+    /// Returns the retry period: the interval between attempts and the shortest timeout of a request, in milliseconds.
     #[must_use]
     pub fn retry_ms(self) -> u64 {
         self.retry_ms
+    }
+
+    /// Returns the timing for an API server whose slow responses need `allowance_ms`. The renew deadline is long enough
+    /// for them and for the default deadline, and the lease duration keeps its ratio to it.
+    pub(super) fn extended(self, allowance_ms: u64) -> Self {
+        let deadline_ms = Self::FAST.deadline_ms.saturating_add(allowance_ms);
+        if allowance_ms == 0 || deadline_ms <= self.deadline_ms {
+            return self;
+        }
+        Self { lease_ms: u64::from(self.covering_s(deadline_ms)).saturating_mul(1_000), deadline_ms, ..self }
+    }
+
+    /// Returns the allowance for which another process has extended the Lease to `duration_s`, in milliseconds.
+    pub(super) fn allowance_ms(self, duration_s: u32) -> u64 {
+        let extended = duration_s > self.lease_s();
+        if extended { self.validity_ms(duration_s).saturating_sub(Self::FAST.deadline_ms) } else { 0 }
+    }
+
+    /// Returns the shortest lease duration under which a leader may act for `validity_ms`, in seconds.
+    pub(super) fn covering_s(self, validity_ms: u64) -> u32 {
+        let lease_ms = validity_ms.saturating_mul(self.lease_ms).div_ceil(self.deadline_ms).min(LEASE_MS_MAX);
+        u32::try_from(lease_ms.div_ceil(1_000)).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the longest time for which a leader may act under a lease duration of `duration_s`, in milliseconds.
+    pub(super) fn validity_ms(self, duration_s: u32) -> u64 {
+        let lease_ms = u64::from(duration_s).saturating_mul(1_000).min(LEASE_MS_MAX);
+        lease_ms.saturating_mul(self.deadline_ms).checked_div(self.lease_ms).unwrap_or(0)
     }
 }
 

@@ -23,6 +23,7 @@ pub mod machine;
 mod member;
 mod old_primary;
 mod own_transactions;
+mod overload;
 mod persist;
 mod promote;
 mod promoted_set;

@@ -19,6 +19,7 @@ mod interrupted;
 mod invariants;
 mod late_results;
 mod maintenance;
+mod overload;
 mod properties;
 mod readdressed;
 mod records;

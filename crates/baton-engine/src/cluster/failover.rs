@@ -29,6 +29,9 @@ const RETRY_MS: u64 = 30_000;
 /// Backoff after the API server forbade creating a MysqlFailover record, in milliseconds. It is short because an API
 /// server that has just started may not have loaded its RBAC rules yet.
 const FORBIDDEN_MS: u64 = 5000;
+/// Time after its interruption within which a switchover is started again, in milliseconds. Later, its checks are
+/// outdated and its user no longer expects a write pause.
+const START_OVER_MS: u64 = 60_000;
 
 /// State of the recoveries that change the primary: failovers, switchovers and reopenings.
 pub(super) struct RecoveryState<W> {
@@ -42,6 +45,21 @@ pub(super) struct RecoveryState<W> {
     conflicted_epoch: Epoch,
     pub(super) permit: PermitState,
     pub(super) missing: MissingRecord,
+    suspended: Option<Suspended>,
+}
+
+/// The recovery that this process had to stop last, because a write or the renewal of its Lease failed.
+struct Suspended {
+    record: String,
+    /// Time until which the recovery may be started again. Set only for a switchover that has not blocked writes.
+    start_over_until: Option<Mono>,
+}
+
+impl Suspended {
+    fn of<W: ClusterPorts>(runner: &Runner<W>, now: Mono) -> Self {
+        let start_over_until = runner.can_start_over().then(|| now.plus_ms(START_OVER_MS));
+        Self { record: runner.record().record.clone(), start_over_until }
+    }
 }
 
 /// This process's part in a recovery: idle, acquiring its MysqlFailover record, or executing it.
@@ -61,6 +79,7 @@ impl<W> RecoveryState<W> {
             conflicted_epoch: Epoch(0),
             permit: PermitState::default(),
             missing: MissingRecord::default(),
+            suspended: None,
         }
     }
 
@@ -148,7 +167,10 @@ impl<W: ClusterPorts> Cluster<W> {
         self.recovery.missing.interrupted = None;
         let record = machine.record().clone();
         match Runner::start(Arc::clone(&self.ports), machine) {
-            Ok(runner) => self.recovery.execution = Execution::Running(Box::new(runner)),
+            Ok(runner) => {
+                self.recovery.execution = Execution::Running(Box::new(runner));
+                self.recovery.suspended = None;
+            }
             Err(error) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
                 self.requests.ended(&record, self.ports.now());
@@ -190,8 +212,18 @@ impl<W: ClusterPorts> Cluster<W> {
             server = %record.old_primary,
             "resuming an unfinished recovery"
         );
+        let (policy, now) = (&self.desired.policy, self.ports.now());
+        let own = self.recovery.suspended.as_ref().filter(|suspended| suspended.record == record.record);
+        if own.and_then(|own| own.start_over_until).is_some_and(|until| now < until)
+            && let Some(machine) = Machine::start_over(&record, &self.snapshot, policy, &self.executor)
+        {
+            return self.launch(machine);
+        }
         let times = (since, self.ports.wall_ms());
-        let mut machine = Machine::resume(record, &self.snapshot, &self.desired.policy, &self.executor, times);
+        let mut machine = Machine::resume(record, &self.snapshot, policy, &self.executor, times);
+        if own.is_some() {
+            machine.note_own_interruption();
+        }
         self.reassign_job(&mut machine);
         self.launch(machine);
     }
@@ -202,6 +234,7 @@ impl<W: ClusterPorts> Cluster<W> {
             self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
             return self.snapshot.excuse_new_servers();
         };
+        runner.admit_late_replicas(&self.snapshot);
         if runner.feed(Event::Tick).is_err() {
             self.stop_recovery();
         } else if runner.finished() {
@@ -254,10 +287,14 @@ impl<W: ClusterPorts> Cluster<W> {
             cluster = %self.key,
             "stopped executing the recovery: the Lease may have expired, or the MysqlFailover was taken over or deleted"
         );
+        let now = self.ports.now();
         if let Some(runner) = self.recovery.take_runner() {
             self.remember_interrupted(&runner);
+            self.recovery.suspended = Some(Suspended::of(&runner, now));
+            // The request is answered again if its record may not exist.
+            self.requests.ended(runner.record(), now);
         }
-        self.recovery.not_before = self.ports.now().plus_ms(GAP_MS);
+        self.recovery.not_before = now.plus_ms(GAP_MS);
     }
 
     fn recovery_finished(&mut self) {
@@ -282,6 +319,7 @@ impl<W: ClusterPorts> Cluster<W> {
             // Creating the MysqlFailover record or winning the epoch failed. No server was changed, and the next
             // attempt completes the missing part.
             self.recovery.not_before = now.plus_ms(GAP_MS);
+            self.recovery.suspended = (!runner.taken()).then(|| Suspended::of(&runner, now));
             if runner.taken() {
                 self.recovery.conflicted_epoch = record.epoch;
                 // No watch has delivered the conflicting MysqlFailover record yet. Read its outcome before starting

@@ -30,7 +30,8 @@ pub(super) struct MissingRecord {
     /// Time since which the MysqlFailover record has been missing from all reads.
     pub(super) since: Option<Mono>,
     /// Progress of this process when it stopped executing the recovery. The value survives a late Lease renewal,
-    /// because no other process has it. It cannot outlive leadership, because this task ends when the Lease is lost.
+    /// because no other process has it. It cannot outlive leadership, because this task ends when the Lease changes
+    /// its holder.
     pub(super) interrupted: Option<Interrupted>,
 }
 

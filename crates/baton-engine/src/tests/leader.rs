@@ -26,6 +26,10 @@ struct Leader {
     reads_fail: AtomicBool,
     /// Whether creating records is forbidden.
     create_forbidden: AtomicBool,
+    /// Whether the next record is created without a response.
+    begin_times_out: AtomicBool,
+    /// The record that was created without a response.
+    stored: Mutex<Option<Recovery>>,
 }
 
 const SETTINGS_MS: u64 = 2000;
@@ -49,6 +53,9 @@ impl Leader {
 
 impl Servers for Leader {
     async fn act(&self, addr: &ServerAddr, action: Action, _: u64) -> Result<Box<Observation>, ActionError> {
+        if matches!(action, Action::Claim { .. }) {
+            self.note("promotion lock");
+        }
         if matches!(action, Action::EnforceReplicationSettings { .. }) {
             self.note("settings begin");
             sleep(Duration::from_millis(SETTINGS_MS)).await;
@@ -66,6 +73,10 @@ impl Journal for Leader {
         if self.create_forbidden.load(Ordering::Relaxed) {
             return Err(JournalError::Forbidden("creation is forbidden".to_owned()));
         }
+        if self.begin_times_out.swap(false, Ordering::Relaxed) {
+            *self.stored.lock().unwrap() = Some(recovery.clone());
+            return Err(JournalError::Unavailable("a test".to_owned()));
+        }
         if !recovery.hooks.is_empty() {
             sleep(Duration::from_millis(HOOKS_MS)).await;
         }
@@ -81,6 +92,7 @@ impl Journal for Leader {
         self.note("claim");
         self.check_readable()?;
         let unfinished = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
+        let unfinished = unfinished.or_else(|| self.stored.lock().unwrap().take());
         unfinished.ok_or_else(|| JournalError::Lost("the record was deleted".to_owned()))
     }
 
@@ -174,6 +186,8 @@ async fn leader_after(
         deposed_after_read,
         reads_fail: AtomicBool::default(),
         create_forbidden: AtomicBool::default(),
+        begin_times_out: AtomicBool::default(),
+        stored: Mutex::default(),
     });
     (Harness::start_with(Arc::clone(&leader), started, policy, history).await, leader)
 }
@@ -403,4 +417,18 @@ async fn after_unseen(epoch: Epoch, begun: usize) {
     run_for(&mut task, &leader, "", 5000).await;
     let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
     assert_eq!(begins, begun, "the cooldown blocks another failover");
+}
+
+/// The API server stores the record after the request for it has timed out.
+#[tokio::test(start_paused = true)]
+async fn switchover_goes_on_after_its_record_was_stored_late() {
+    let (mut task, leader) = leader(policy(), History::default()).await;
+    leader.begin_times_out.store(true, Ordering::Relaxed);
+    let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let asked = Request { switchover: Some(options), ..request() };
+    task.inputs.1.send_replace(History { requests: vec![asked], ..History::default() });
+    run_for(&mut task, &leader, "begin", 500).await.expect("the switchover should start");
+    let name = leader.stored.lock().unwrap().as_ref().map(|record| record.record.clone());
+    task.inputs.1.send_replace(History { unfinished: name, ..History::default() });
+    run_for(&mut task, &leader, "promotion lock", 2000).await.expect("the switchover should be prepared");
 }

@@ -152,7 +152,13 @@ impl Records {
         let from = std::mem::replace(&mut recovery.executor, executor.to_owned());
         let from = Some(from.as_str()).filter(|from| !from.is_empty());
         let access = if expired.is_some() { WriteAccess::TakeOverVersion(from) } else { WriteAccess::TakeOver(from) };
-        Box::pin(self.write(record, &recovery, access)).await?;
+        let mut written = recovery.clone();
+        if ours && self.lease_s.is_none() {
+            // The leader resumes its own recovery. A write from before the interruption may still arrive, and only a
+            // changed record makes it fail.
+            written.message = format!("resumed at {} after the API server did not respond in time", Timestamp::now());
+        }
+        Box::pin(self.write(record, &written, access)).await?;
         let cluster = self.cluster().await?;
         match Box::pin(self.raise_epoch(cluster, name, &recovery)).await {
             Err(JournalError::Lost(reason)) => recovery = superseded(recovery, &reason),

@@ -270,6 +270,18 @@ async fn save_preserves_the_acknowledgement_and_fails_after_a_takeover() {
 }
 
 #[tokio::test]
+async fn leader_that_resumes_its_own_recovery_changes_the_record() {
+    let server = server();
+    let journal = records(&server);
+    journal.begin(&recovery(7, "a")).await.unwrap();
+    let before = all(&server).await.remove(0);
+    let resumed = journal.claim("shop-7", "a", None).await.unwrap();
+    assert_eq!(resumed, recovery_of(&before).unwrap());
+    let late = journal.records.replace_status("shop-7", &params(), &before).await;
+    assert!(matches!(late, Err(kube::Error::Api(status)) if status.is_conflict()));
+}
+
+#[tokio::test]
 async fn takeover_raises_the_epoch_after_an_interrupted_begin() {
     let server = server();
     server.set_faults(|call| {

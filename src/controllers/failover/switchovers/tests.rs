@@ -174,3 +174,26 @@ fn refusal_triggers_hooks_once_and_only_while_it_is_recent() {
     assert_eq!(found.iter().map(|refused| refused.message.as_str()).collect::<Vec<_>>(), ["it lags"]);
     assert!(untold("2026-12-20T10:11:00Z", "shop").is_empty() && untold("2026-12-20T10:09:00Z", "crm").is_empty());
 }
+
+#[tokio::test]
+async fn switchover_before_a_deletion_is_repeated_only_after_a_rollback() {
+    let server = ApiServer::new();
+    let switchovers = Switchovers::new(&server.client(), "default");
+    let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
+    let (from, to) = (addr("p"), addr("r1"));
+    let next = async |pod: &str| switchovers.repeat_before_deletion(&key, "uid", (&from, pod), &to).await.unwrap();
+    let end = |name: &str, phase: &str| {
+        let mut object = server.object("mysqlswitchovers", "default", name).unwrap();
+        object["status"] = json!({ "phase": phase });
+        server.put("mysqlswitchovers", &object);
+    };
+    for name in ["shop-deletion-a", "shop-deletion-a-2", "shop-deletion-a-3"] {
+        assert_eq!(next("a-1").await, DeletionSwitchover::Created(name.to_owned()));
+        assert_eq!(next("a-1").await, DeletionSwitchover::Open);
+        end(name, "RolledBack");
+    }
+    assert_eq!(next("a-1").await, DeletionSwitchover::Over);
+    next("b-1").await;
+    end("shop-deletion-b", "Refused");
+    assert_eq!(next("b-1").await, DeletionSwitchover::Over);
+}

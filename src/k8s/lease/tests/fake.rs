@@ -29,6 +29,8 @@ pub(super) enum Fault {
     Unanswered,
     /// The server responds with 500 and changes nothing.
     Broken,
+    /// Writes take effect after this many milliseconds, even if the client has given up.
+    SlowWrites(u64),
 }
 
 /// One client's connection to the server.
@@ -172,7 +174,14 @@ async fn handle(State(connection): State<Connection>, method: Method, uri: Uri, 
         connection.requests.lock().unwrap().push(method.clone());
     }
     match fault {
-        None => return connection.server.serve(&method, &uri, &body),
+        Some(Fault::SlowWrites(ms)) if method != Method::GET => {
+            let late = async move {
+                tokio::time::sleep(std::time::Duration::from_millis(ms)).await;
+                connection.server.serve(&method, &uri, &body)
+            };
+            return tokio::spawn(late).await.unwrap();
+        }
+        None | Some(Fault::SlowWrites(_)) => return connection.server.serve(&method, &uri, &body),
         Some(Fault::Broken) => return status(StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
         Some(Fault::Unanswered) => drop(connection.server.serve(&method, &uri, &body)),
         Some(Fault::Lost) => {}

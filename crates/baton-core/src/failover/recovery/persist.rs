@@ -40,6 +40,8 @@ pub(super) struct Persisted {
     pub(super) old_fenced_or_dead: bool,
     /// Time at which to persist the `MysqlFailover` record again, for example after a failed write.
     pub(super) retry_at: Option<Mono>,
+    /// This executor was also the previous one. It stopped because a write or the renewal of its Lease failed.
+    pub(super) own_interruption: bool,
 }
 
 impl Machine {
@@ -85,6 +87,7 @@ impl Machine {
         // A failed write may or may not have been applied, so either version of the record may be the persisted one.
         self.persisted.old_fenced_or_dead = stored.closed || self.persisted.old_fenced_or_dead && !done;
         if done {
+            self.deduct_choice_wait(gate, &stored);
             self.persisted.choice = stored.choice;
         } else if self.stage != Stage::Done || closing {
             self.persisted.retry_at = Some(gate.now.plus_ms(RETRY_MS));

@@ -155,6 +155,7 @@ impl Machine {
     /// Handles the probe of the old primary after a takeover. If it is writable, the previous executor either aborted
     /// the switchover or had not blocked writes yet, and this executor aborts it.
     pub(super) fn on_old_probed_after_takeover(&mut self, result: Result<Box<Observation>, ActionError>) {
+        let interruption = self.describe_interruption();
         let Some(forced) = &mut self.forced else { return };
         forced.error = match result {
             Ok(probe) => {
@@ -163,7 +164,7 @@ impl Machine {
                 // The previous executor may have made the old primary read-only, in which case an abort must make it
                 // writable again.
                 forced.touched |= forced.resumed && !serves;
-                serves.then(|| "the operator's leader changed before the new primary became writable".to_owned())
+                serves.then_some(interruption)
             }
             Err(error) => Some(error.to_string()),
         };
@@ -354,10 +355,16 @@ impl Machine {
             return Some(format!("{behind}; writes were not blocked"));
         }
         if forced.blocked_since.is_some() && gate.remaining_ms() < UNBLOCK_LEAD_MS {
-            return Some("the operator failed to renew its leader Lease while writes were blocked".to_owned());
+            return Some(
+                "the API server did not renew the operator's Lease in time while writes were blocked".to_owned(),
+            );
         }
-        let too_long = forced.blocked_since.is_some_and(|since| gate.now.since_ms(since) >= limit_ms);
+        let allowed_ms = limit_ms.saturating_add(self.choice_wait_ms(gate));
+        let too_long = forced.blocked_since.is_some_and(|since| gate.now.since_ms(since) >= allowed_ms);
         let waits = match &forced.write_stop {
+            _ if self.awaits_persisted_choice() => {
+                "the API server had not stored the choice of the new primary".to_owned()
+            }
             WriteStop::Preparing | WriteStop::Requested => format!("{old} had not become read-only"),
             WriteStop::Draining(..) => "the candidate had not received all transactions".to_owned(),
             WriteStop::Finished => "the candidate's promotion had not finished".to_owned(),
