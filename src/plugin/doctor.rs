@@ -103,12 +103,15 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     analyses.chunk_by(|one, next| one.code == next.code)
 }
 
-/// Returns the `FailoverReady` and `Durable` conditions that are not `True`, and `UpToDate` if the rollout is blocked.
+/// Returns the `FailoverReady` and `Durable` conditions that are not `True`, `Replicating` if a replica is broken, and
+/// `UpToDate` if the rollout is blocked.
 fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.
     let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
     let conditions = conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason));
+    let conditions =
+        conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
     let active = instances::inactive(cluster).is_none();
     let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
     conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
@@ -233,7 +236,10 @@ mod tests {
         let codes: Vec<_> = analyses.iter().map(|one| (&one["code"], one["seen"].as_array().unwrap().len())).collect();
         assert_eq!(codes, [(&json!("ErrantTransactions"), 1), (&json!("DetectionDefeated"), 2)]);
         assert_eq!(analyses[1]["remedy"].as_str(), remedy("DetectionDefeated").as_deref());
-        assert_eq!((&report[0]["cluster"], &report[0]["conditions"]), (&json!("shop"), &json!([])));
+        assert_eq!(
+            (&report[0]["cluster"], &report[0]["conditions"][0]["type"]),
+            (&json!("shop"), &json!("Replicating"))
+        );
     }
 
     #[test]

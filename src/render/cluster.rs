@@ -17,7 +17,10 @@ use crate::{
     controllers::failover::records::history::history,
     core::{
         diagnose::analysis::code::{Act, Code},
-        report::{reason::Reason, status::Role},
+        report::{
+            reason::{Effect, Reason},
+            status::Role,
+        },
     },
 };
 
@@ -92,12 +95,6 @@ pub struct Verdict {
     pub stale: bool,
 }
 
-/// Values of `reason` in a false `FailoverReady` condition for which a failover still starts, but waits before it
-/// promotes a replica.
-const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), Reason::Locked.name()];
-/// Other values of `reason` in a false `FailoverReady` condition for which a failover still starts. It may then fail or
-/// leave a replica behind.
-const RISKS: [&str; 3] = [Reason::MissingRights.name(), Reason::ReplicaCannotFollow.name(), Reason::Checking.name()];
 /// Reason of the `Reconciling` condition while a recovery is running.
 const RECOVERING: &str = "Recovering";
 const STALL_IGNORED: &str =
@@ -146,8 +143,7 @@ fn classify<'a>(cluster: &'a MysqlCluster, ready: &Condition) -> Case<'a> {
         _ if is_stale(cluster, ready) => Case::Stale,
         _ if stalled && cluster.spec.failover.stalled_primary == Mode::DetectOnly => Case::StallIgnored,
         "True" => Case::Ready,
-        // A stalled primary still responds, and is not fenced for a failover that would have to wait.
-        "False" if RISKS.contains(&reason) || (WAITS.contains(&reason) && !stalled) => Case::Risky,
+        "False" if Effect::of_stored(reason).starts_failover(stalled) => Case::Risky,
         "False" if Reason::Blocked.is(reason) && failure.is_none() => Case::Cooldown,
         "False" => Case::Blocked,
         _ => Case::Unknown,

@@ -37,7 +37,6 @@ fn every_metric_is_explained() {
 fn every_reason_of_a_condition_is_explained() {
     let conditions = captures(r#"(?s)ConditionValue::new\([^"]*"([A-Z]\w+)""#, &["crates/baton-engine/src/view.rs"]);
     let failures = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/model/observation/failure.rs"]);
-    let readiness = captures(r#"Readiness::no\(\s*"([A-Z]\w+)""#, &["crates/baton-core/src/report/readiness.rs"]);
     let categories = captures(
         r#"=> "([A-Z]\w+)""#,
         &[
@@ -47,8 +46,8 @@ fn every_reason_of_a_condition_is_explained() {
             "src/controllers/routing/services.rs",
         ],
     );
-    let typed = captures(r#"=> "([A-Z]\w+)","#, &["crates/baton-core/src/report/reason.rs"]);
-    for words in [&conditions, &failures, &readiness, &categories, &typed] {
+    let typed = baton::core::report::reason::Reason::ALL.iter().map(|reason| reason.name().to_owned()).collect();
+    for words in [&conditions, &failures, &categories, &typed] {
         assert!(words.len() > 2, "{words:?}");
         assert_eq!(missing(words, "docs/conditions.md"), Vec::<String>::new());
     }

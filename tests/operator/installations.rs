@@ -5,6 +5,7 @@ mod channels;
 mod combined;
 mod credentials;
 mod data;
+mod evidence;
 mod harmless;
 mod readiness;
 mod reports;

@@ -614,7 +614,7 @@ groups:
       code: ReplicationAccountRefused
       severity: info
     annotations:
-      description: Correct replication-password in the Secret, or create the account on the server.
+      description: Apply the fix that the analysis message gives for its cause.
       runbook_url: docs/analyses.md#replicationaccountrefused
       summary: "{{ $labels.cluster }}: Baton could not log in to the server with a replication account."
   - alert: BatonLeftoverChannel

@@ -10,6 +10,8 @@ pub mod printable;
 pub mod readiness;
 pub mod reason;
 #[doc(hidden)]
+pub mod receiver_errors;
+#[doc(hidden)]
 pub mod redact;
 pub mod server_death;
 pub mod status;

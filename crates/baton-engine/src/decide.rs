@@ -34,7 +34,8 @@ use baton_core::{
         version::Flavor,
     },
     report::{
-        readiness::{self, Readiness},
+        readiness::{self, Assessment},
+        reason::Effect,
         status::ClusterView,
     },
     rules::{Rule, holds},
@@ -89,7 +90,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let history = &facts.history;
     let blocked = cooldown::blocked(&history.past, history.last.as_ref(), policy.failover.block_ms, failing);
     let primary = snapshot.primary.as_ref();
-    let readiness = readiness::assess(snapshot, primary, policy, blocked.as_deref());
+    let Assessment { reason, readiness } = readiness::evaluate(snapshot, primary, policy, blocked.as_deref());
     let reopening = reopen::find(snapshot, policy, &analyses, &facts.history.past, facts.opening);
     let request = facts.request.filter(|_| facts.history.unfinished.is_none());
     let answer = request.map(|(request, open_ms)| request::answer(request, open_ms, snapshot, policy, &analyses));
@@ -99,7 +100,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     };
     let next = match answer {
         Some(answer) => Next::Answer(answer),
-        None => next(snapshot, facts, &analyses, &readiness, reopening.as_ref()),
+        None => next(snapshot, facts, &analyses, reason.effect(), reopening.as_ref()),
     };
     let no_action = matches!(&next, Next::Duties(duties) if duties.is_empty());
     let calm = no_action && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
@@ -139,7 +140,7 @@ fn next(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
     analyses: &[Analysis],
-    readiness: &Readiness,
+    effect: Effect,
     reopening: Option<&Reopening>,
 ) -> Next {
     if let Some(record) = &facts.history.unfinished {
@@ -152,8 +153,7 @@ fn next(
     }
     let dead = analyses.iter().find(|analysis| analysis.calls_for_failover());
     match dead {
-        // Do not fence a stalled primary that still responds if the failover would then have to wait.
-        Some(analysis) if readiness.begins() && !(readiness.waits() && analysis.code == Code::StalledPrimary) => {
+        Some(analysis) if effect.starts_failover(analysis.code == Code::StalledPrimary) => {
             Next::Failover(Box::new(analysis.clone()))
         }
         Some(_) if policy.paused => Next::Duties(Vec::new()),

@@ -27,6 +27,7 @@ use baton_core::{
         failover_time,
         readiness::Readiness,
         reason::Reason,
+        receiver_errors,
         status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
         warnings::warnings,
     },
@@ -56,7 +57,7 @@ pub(super) fn view(
     let shown = |analysis: &Analysis| AnalysisView {
         code: analysis.code.name().to_owned(),
         server: analysis.server.clone(),
-        message: message(analysis),
+        message: message(analysis) + &waiting_commit_causes(snapshot, analysis),
     };
     let free = facts.recovering.is_none() && facts.history.unfinished.is_none();
     let held_back = analyses.iter().find(|analysis| analysis.calls_for_failover());
@@ -73,7 +74,7 @@ pub(super) fn view(
         warnings: warnings(policy, analyses),
         held_back,
         replicating: replicating(snapshot, primary.as_ref()),
-        durable: semi_sync::durable(snapshot, policy).unwrap_or_else(|| durable(snapshot, primary.as_ref())),
+        durable: semi_sync::durable(snapshot, policy).unwrap_or_else(|| durable(snapshot, primary.as_ref(), analyses)),
         ready: ready(snapshot, &writable, analyses),
         paused: paused(policy),
         tls_verified: security::tls_verified(snapshot, policy),
@@ -126,6 +127,16 @@ fn message(analysis: &Analysis) -> String {
     format!("{} ({})", about.trim_end_matches('.'), saw.collect::<Vec<_>>().join("; "))
 }
 
+/// Returns the errors of the receivers as a suffix, if the analysis reports missing semi-sync ACKs.
+fn waiting_commit_causes(snapshot: &Snapshot, analysis: &Analysis) -> String {
+    match analysis.code {
+        Code::LockedSemiSyncPrimary | Code::LockedSemiSyncPrimaryHypothesis | Code::NotEnoughValidSemiSyncReplicas => {
+            receiver_errors::suffix(snapshot, Some(&analysis.server))
+        }
+        _ => String::new(),
+    }
+}
+
 /// Checks whether the evidence of an analysis stays the same while the cluster does not change. Settings and thread
 /// states do. Counts of probes or transactions, and durations, do not.
 fn has_stable_evidence(analysis: &Analysis) -> bool {
@@ -167,6 +178,7 @@ fn server(
             .or(refuses_new)
             .map(|failure| format!("{}; hint: {}", failure.shown(), failure.kind.hint())),
     );
+    problems.extend(state.answering().and_then(receiver_errors::of_server));
     problems.extend(quarantined.iter().filter(|one| one.server == *addr).map(quarantine));
     problems.extend(is_empty(snapshot, addr, state).then(|| candidate::EMPTY.to_owned()));
     problems.extend(security::outside_networks(snapshot, policy, addr));
@@ -215,7 +227,10 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
     let Some(addr) = primary else { return ConditionValue::new(Some(false), "NoPrimary", NO_PRIMARY) };
     match recovering.filter(|record| !record.phase.promoted()) {
         Some(record) if !record.message.is_empty() => {
-            return ConditionValue::new(Some(false), Reason::Blocked.name(), record.message.clone());
+            // The first commit on the new primary may be waiting for a replica that cannot connect.
+            let errors = record.new_primary.as_ref().map(|new| receiver_errors::suffix(snapshot, Some(new)));
+            let message = record.message.clone() + &errors.unwrap_or_default();
+            return ConditionValue::new(Some(false), Reason::Blocked.name(), message);
         }
         Some(record) if record.cause.reopens() => {
             return ConditionValue::new(
@@ -262,8 +277,12 @@ fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionVa
         }
         (_, false) => ConditionValue::new(
             Some(false),
-            "NotReplicating",
-            format!("not replicating or not responding: {}", broken.join(", ")),
+            Reason::NotReplicating.name(),
+            format!(
+                "not replicating or not responding: {}{}",
+                broken.join(", "),
+                receiver_errors::suffix(snapshot, None)
+            ),
         ),
     }
 }
@@ -273,13 +292,31 @@ fn replicates(seen: &Observation) -> bool {
     !seen.channels.is_empty() && seen.channels.iter().all(runs)
 }
 
-fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionValue {
+/// Returns the condition `Durable` for semi-sync that Baton does not manage.
+fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>, analyses: &[Analysis]) -> ConditionValue {
     let durability = primary.map(|addr| Durability::found(snapshot, addr)).unwrap_or_default();
+    let found = |code| analyses.iter().any(|analysis| analysis.code == code);
+    let source = primary.and_then(|addr| snapshot.servers.get(addr)?.answering()?.semi_sync.source.as_ref());
     match (durability.wait_count, durability.lossless) {
         (0, _) => ConditionValue::new(
             Some(false),
             Reason::Asynchronous.name(),
             "replication is asynchronous, so a failover can lose confirmed writes",
+        ),
+        (count, true) if let Some(source) = source.filter(|source| source.clients < count) => ConditionValue::new(
+            Some(false),
+            Reason::TooFewAckers.name(),
+            format!(
+                "commits hang, because too few semi-sync replicas are connected (required: {count}, connected: {}){}",
+                source.clients,
+                receiver_errors::suffix(snapshot, primary)
+            ),
+        ),
+        (_, true) if found(Code::PrimaryWithTooManySemiSyncReplicas) => ConditionValue::new(
+            Some(false),
+            "StrayAcker",
+            "a client that Baton does not know sends semi-sync ACKs, so a confirmed write may be on no known replica; \
+             check SHOW PROCESSLIST on the primary",
         ),
         (count, true) => ConditionValue::new(
             Some(true),

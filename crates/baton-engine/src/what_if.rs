@@ -128,9 +128,11 @@ impl WhatIf<'_> {
             return predict("Recovering", message);
         }
         let analysis = match &self.decided.next {
-            _ if !readiness.begins() => return predict(readiness.reason, readiness.message.clone()),
+            _ if !readiness.begins() && !Reason::NotProven.is(readiness.reason) => {
+                return predict(readiness.reason, readiness.message.clone());
+            }
             Next::Failover(analysis) => analysis,
-            _ => return predict("NotProven", self.missing_evidence()),
+            _ => return predict(Reason::NotProven.name(), self.missing_evidence()),
         };
         let (policy, epoch) = (&self.cluster_state.policy, self.view.epoch.next());
         match dry_run::predict_promotion(&self.after, policy, cause(analysis), epoch) {
@@ -224,7 +226,10 @@ impl WhatIf<'_> {
                 does: PredictedAction::MovesReplicas,
                 replicas: plan.orphans.iter().map(relocation_outcome).collect(),
                 hooks: self.hooks(FailedRole::IntermediatePrimary, analysis),
-                ..predict("Ready", format!("{primary_unchanged}; the replicas of {} would be relocated", self.server))
+                ..predict(
+                    Reason::Ready.name(),
+                    format!("{primary_unchanged}; the replicas of {} would be relocated", self.server),
+                )
             },
             Some(_) if self.cluster_state.policy.paused => {
                 predict(Reason::Paused.name(), "no replica would be relocated because the cluster is paused".to_owned())

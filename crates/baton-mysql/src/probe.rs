@@ -337,6 +337,7 @@ impl ProbeResult {
             tests_source: self.tests_source(),
             source_test: self.source_test(),
             binlog_sync: binlog_sync::state(self.version, flush("sync_binlog"), flush("flush_log")),
+            free_connections: free_connections(&row, cache),
             ..setup::read(cache, self.version, &executed)
         };
         Ok(Box::new(Observation {
@@ -412,6 +413,12 @@ impl ProbeResult {
                 && row.number::<u32>(&["flush_log"]) == Some(1),
         }
     }
+}
+
+fn free_connections(settings: &Named<'_>, cache: &ProbeCache) -> Option<usize> {
+    let limit: usize = settings.number(&["max_connections"])?;
+    let connected = cache.status.iter().find(|(name, _)| name == "threads_connected")?.1.parse().ok()?;
+    Some(limit.saturating_sub(connected).min(Setup::FREE_CONNECTIONS_MAX))
 }
 
 fn owned(texts: &[&str]) -> Vec<String> {

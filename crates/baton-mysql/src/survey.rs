@@ -13,11 +13,12 @@ use super::{
     dialect::{self, change, events as event_sql, events::Status, promotion, survey as sql},
     error::SessionError,
     events, privileges,
+    probe::processes::Process,
     rows::{Named, is_on, pair},
     session::Session,
 };
 use baton_core::model::{
-    observation::{Events, FilterKind, Filters},
+    observation::{AccountEntry, AccountProblem, Events, FilterKind, Filters},
     version::Flavor,
 };
 
@@ -40,6 +41,8 @@ pub struct Survey {
     /// Privileges that Baton's account lacks for moving the server's scheduled events.
     pub(crate) missing_for_events: Vec<&'static str>,
     pub(crate) has_epoch_table: bool,
+    /// The result of [`replication_accounts`], which is read only where a test login cannot replace it.
+    pub(crate) accounts: Option<Vec<AccountEntry>>,
 }
 
 async fn rows(session: &mut Session, label: &str, text: &str) -> Result<Vec<Row>, SessionError> {
@@ -85,7 +88,35 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         events,
         privileges,
         has_epoch_table: query_number(session, promotion::EPOCH_TABLE).await? == Some(1),
+        accounts: None,
     })
+}
+
+/// Reads the accounts with `REPLICATION SLAVE` from the grant tables. `None` if Baton may not read them.
+pub(crate) async fn replication_accounts(session: &mut Session) -> Result<Option<Vec<AccountEntry>>, SessionError> {
+    let Some(text) = sql::replication_accounts(session.version) else { return Ok(None) };
+    let Some(accounts) = session.optional_rows("the query for replication accounts", text, STATEMENT_MS).await? else {
+        return Ok(None);
+    };
+    let processes = rows(session, "SHOW PROCESSLIST", dialect::probe::PROCESSES).await?;
+    let dumps: Vec<_> = processes.iter().filter_map(Process::read).filter(Process::dumps).collect();
+    Ok(Some(accounts.iter().filter_map(|row| account_entry(&Named(row), &dumps)).collect()))
+}
+
+fn account_entry(row: &Named<'_>, dumps: &[Process]) -> Option<AccountEntry> {
+    let (user, age_s) = (row.text(&["user"])?, row.number::<u64>(&["age"]));
+    let is_set = |name| row.flag(&[name]).unwrap_or(false);
+    let lifetime_s = row.number::<u64>(&["lifetime"]).filter(|days| *days > 0).map(|days| days.saturating_mul(86_400));
+    let problem = match () {
+        () if is_set("locked") => Some(AccountProblem::Locked),
+        () if is_set("expired") || lifetime_s.is_some() && age_s >= lifetime_s => Some(AccountProblem::Expired),
+        () => None,
+    };
+    // Both ages are whole seconds, and the process list is read later.
+    let older = |dump: &Process| dump.user == user && age_s.is_some_and(|age_s| dump.seconds > age_s.saturating_add(1));
+    let changed_since_login = dumps.iter().any(older);
+    let checksum = row.number(&["checksum"])?;
+    Some(AccountEntry { user, checksum, problem, requires_tls: is_set("tls"), changed_since_login })
 }
 
 fn skips_errors(variable: &str, value: &str) -> bool {

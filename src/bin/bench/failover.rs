@@ -59,14 +59,17 @@ pub(crate) async fn measure(
     Ok(())
 }
 
-async fn start_servers(scenario: &Scenario, more: impl FnOnce(&mut Options)) -> anyhow::Result<Topology> {
+/// Starts the servers. With `heartbeat`, the replicas get the settings of orchestrator's users.
+async fn start_servers(scenario: &Scenario, heartbeat: bool) -> anyhow::Result<Topology> {
     let mut options = Options { place: Place::Network, ..Options::new(Series::Mysql80, 3) };
     options.semi_sync_acks = scenario.semi_sync.then_some(1);
     // The test fixtures shrink these. They are set to MySQL's defaults again.
     let defaults =
         ["--innodb-buffer-pool-size=128M", "--innodb-log-buffer-size=16M", "--innodb-redo-log-capacity=100M"];
     options.more = defaults.map(str::to_owned).into();
-    more(&mut options);
+    if heartbeat {
+        (options.heartbeat_ms, options.net_timeout_s, options.connect_retry_s) = (Some(1000), Some(4), Some(1));
+    }
     let topology = Topology::start(&options).await?;
     load::prepare(scenario.load, &topology).await?;
     Ok(topology)
@@ -87,10 +90,7 @@ async fn finish(trial: Trial) -> anyhow::Result<(Run, Topology)> {
 
 async fn by_orchestrator(program: &Path, scenario: &Scenario) -> anyhow::Result<Run> {
     // With MySQL's default settings, orchestrator would need a minute to notice a silent primary.
-    let tune = |options: &mut Options| {
-        (options.heartbeat_ms, options.net_timeout_s, options.connect_retry_s) = (Some(1000), Some(4), Some(1));
-    };
-    let (topology, folder) = (start_servers(scenario, tune).await?, Folder::new()?);
+    let (topology, folder) = (start_servers(scenario, true).await?, Folder::new()?);
     let _orchestrator = manager::orchestrator(program, folder.path(), &topology.addresses()).await?;
     let mut trial = start_clients(topology).await?;
     let _load = load::start(scenario.load, &trial.topology).await?;
@@ -105,7 +105,7 @@ pub(crate) async fn by_baton(
     kube_proxy: Option<&Path>,
 ) -> anyhow::Result<Run> {
     let name = format!("shop-{}", CLUSTERS.fetch_add(1, Ordering::Relaxed));
-    let topology = start_servers(scenario, |_| {}).await?;
+    let topology = start_servers(scenario, scenario.heartbeat).await?;
     let mut spec = json!({"routing": {"primaryService": name}});
     if scenario.fast {
         spec["detection"] = json!({"tier": "Fast", "replicationSettings": "Enforce"});

@@ -22,6 +22,8 @@ pub(crate) struct Scenario {
     pub(crate) semi_sync: bool,
     /// Whether the cluster has `detection: {tier: Fast, replicationSettings: Enforce}`.
     pub(crate) fast: bool,
+    /// Whether the replicas have the settings of orchestrator's users, such as a heartbeat of 1 s.
+    pub(crate) heartbeat: bool,
     /// Whether kube-proxy and the clients of the Service have the settings that docs/routing.md recommends.
     pub(crate) tuned_service: bool,
     /// The case whose result for orchestrator this one is compared with.
@@ -37,6 +39,7 @@ pub(crate) const KILL: Scenario = Scenario {
     load: Load::Light,
     semi_sync: false,
     fast: false,
+    heartbeat: false,
     tuned_service: false,
     like: Some("kill"),
     baseline: false,
@@ -52,7 +55,7 @@ const FREEZE: Scenario = Scenario {
 const CUT: Scenario = Scenario { name: "cut", label: "Primary cut off", fault: Fault::Cut, like: Some("cut"), ..KILL };
 const TUNED: Scenario = Scenario { fast: true, tuned_service: true, ..KILL };
 
-pub(crate) const SCENARIOS: [Scenario; 10] = [
+pub(crate) const SCENARIOS: [Scenario; 11] = [
     KILL,
     Scenario { name: "kill-tuned", label: "Primary killed, tuned", ..TUNED },
     Scenario { name: "semi-sync", label: "Primary killed, semi-sync", semi_sync: true, like: None, ..KILL },
@@ -74,6 +77,13 @@ pub(crate) const SCENARIOS: [Scenario; 10] = [
     FREEZE,
     Scenario { name: "freeze-tuned", label: "Primary frozen, tuned", fault: FREEZE.fault, like: FREEZE.like, ..TUNED },
     CUT,
+    Scenario {
+        name: "cut-heartbeat",
+        label: "Primary cut off, heartbeat of 1 s",
+        heartbeat: true,
+        baseline: true,
+        ..CUT
+    },
     Scenario { name: "cut-tuned", label: "Primary cut off, tuned", fault: CUT.fault, like: CUT.like, ..TUNED },
     Scenario { name: "switchover", label: "Switchover, tuned", fault: Fault::Switchover, like: None, ..TUNED },
 ];

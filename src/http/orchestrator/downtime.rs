@@ -13,11 +13,15 @@ use crate::{
         mysql_failover::{LostRole, MysqlFailoverStatus},
         mysql_registration::MaintenanceWindow,
     },
-    core::model::{
-        gtid::GtidSet,
-        id::ServerAddr,
-        observation::{Channel, Observation, Receiver},
-        version::Flavor,
+    core::{
+        diagnose::analysis::Code,
+        model::{
+            gtid::GtidSet,
+            id::ServerAddr,
+            observation::{Channel, Observation, Receiver},
+            snapshot::ServerState,
+            version::Flavor,
+        },
     },
 };
 
@@ -25,6 +29,8 @@ const REASON: &str = "lost-in-recovery";
 const OWNER: &str = "baton";
 /// Remaining time of a `lost-in-recovery` downtime. orchestrator keeps renewing it for a year.
 const REMAINING: SignedDuration = SignedDuration::from_hours(365 * 24);
+/// Allowance for a record's start time, which may be stored in whole seconds and come from another clock.
+const PRECISION: SignedDuration = SignedDuration::from_secs(2);
 
 /// Checks whether the API reports the server as downtimed.
 pub(super) fn is_downtimed(cluster: &Cluster, addr: &ServerAddr) -> bool {
@@ -55,6 +61,9 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
         return None;
     }
     let name = addr.to_string();
+    if let Some(record) = cluster.records.iter().find(|record| lost_co_primary(cluster, record, &name, state)) {
+        return Some(record);
+    }
     let (record, status) = cluster.records.iter().find_map(|record| {
         let status = record.status.as_ref().filter(|_| record.spec.role == LostRole::Primary)?;
         leaves_behind(status, &name, state.last.as_ref()).then_some((record, status))
@@ -67,6 +76,22 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
         None => status.switchover.is_some(),
     };
     (!rejoined).then_some(record)
+}
+
+/// Checks whether the record relocated the replicas of a passive co-primary that has not responded since. orchestrator
+/// treats that as a failover.
+fn lost_co_primary(cluster: &Cluster, record: &MysqlFailover, name: &str, state: &ServerState) -> bool {
+    let cause = &record.spec.cause;
+    let dead = [Code::DeadCoPrimary, Code::DeadCoPrimaryAndSomeReplicas].iter().any(|it| it.name() == cause.analysis);
+    let responded_since = |probe: &Observation| {
+        let age_ms = i64::try_from(cluster.picture.snapshot.at.since_ms(probe.at)).unwrap_or(i64::MAX);
+        let probed = cluster.seen_at.checked_sub(SignedDuration::from_millis(age_ms).saturating_add(PRECISION));
+        probed.ok() > record.began()
+    };
+    dead && record.spec.role == LostRole::IntermediatePrimary
+        && cause.server.as_deref() == Some(name)
+        && state.answering().is_none()
+        && !state.last.as_ref().is_some_and(responded_since)
 }
 
 /// Checks whether a recovery replaced the server or could not repoint it.

@@ -92,7 +92,7 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
         let unresponsive = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
         !policy.servers.contains_key(*addr)
-            && (state.named || unresponsive || state.is_binlog_reader() || duplicate(addr) || excluded(addr))
+            && (state.named || unresponsive || state.last.is_none() || duplicate(addr) || excluded(addr))
     };
     let mut candidates = snapshot.servers.iter().filter(may_leave).map(|(addr, _)| addr).peekable();
     if candidates.peek().is_none() {
@@ -162,9 +162,19 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     // even if another server now responds at its address.
     let unnamed = state.named && (!acks() || state.reach() != Reach::Unknown && copied(snapshot, addr, state));
     let retain_ms = if unseen && primary_responds && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
-    let retain_ms = if state.is_binlog_reader() && primary_responds { 0 } else { retain_ms };
+    let no_server = state.is_binlog_reader() || unseen && !acks() && has_wrong_port(snapshot, policy, addr);
+    let retain_ms = if no_server && primary_responds { 0 } else { retain_ms };
     let long = failing && state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= retain_ms);
     (unnamed || long) && alone && !follows && !is_primary
+}
+
+/// Whether `addr` is the guess for a connection that has turned out to be that of a known server at another address.
+fn has_wrong_port(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    let mut connections = snapshot.servers.values().filter_map(ServerState::answering).flat_map(|it| &it.downstream);
+    connections.any(|below| {
+        address(policy, below).as_ref() == Some(addr)
+            && snapshot.resolve(None, below.uuid.as_deref()).is_some_and(|known| known != addr)
+    })
 }
 
 /// Returns whether enough semi-sync replicas other than `gone` have all of the primary's transactions. Enough means as
@@ -237,7 +247,16 @@ fn replicas(snapshot: &Snapshot, policy: &Policy, source: &ServerAddr, seen: &Ob
     };
     let named = listed.filter(|below| !unclear(below) || is_new(&below.host));
     let named = named.filter_map(|below| Some((below, address(policy, below)?)));
-    named.filter(|(below, addr)| !known(snapshot, below, addr)).map(|(_, addr)| addr).collect()
+    let unknown: Vec<_> = named.filter(|(below, addr)| !known(snapshot, below, addr)).collect();
+    // The port of a connection is a guess. Do not guess while listed servers on that host, which have not shown their
+    // UUIDs yet, can account for all its connections.
+    let explained = |below: &Downstream| {
+        let connections = unknown.iter().filter(|(other, _)| other.host == below.host).count();
+        let unseen =
+            |addr: &&ServerAddr| addr.host().eq_ignore_ascii_case(&below.host) && snapshot.last(addr).is_none();
+        below.port.is_none() && policy.servers.keys().filter(unseen).count() >= connections
+    };
+    unknown.iter().filter(|(below, _)| !explained(below)).map(|(_, addr)| addr.clone()).collect()
 }
 
 fn known(snapshot: &Snapshot, below: &Downstream, addr: &ServerAddr) -> bool {

@@ -8,6 +8,7 @@ mod acked;
 mod catch_up;
 mod co_primary;
 mod errant;
+mod login;
 mod loss;
 mod preconditions;
 mod records;
@@ -16,7 +17,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use self::preconditions::{NEWER_THAN_MOST, errant_reason};
 pub use self::{
     acked::decide_acked,
     preconditions::{incompatibility, other_owner},
@@ -25,8 +25,12 @@ use self::{
     catch_up::catch_up_candidate,
     errant::{clean_total, errant},
     loss::{allowed, loss},
-    preconditions::{exclusion, handicap, too_new},
+    preconditions::{applier_stopped, exclusion, handicap, too_new},
     records::records,
+};
+pub(crate) use self::{
+    login::unverified_login,
+    preconditions::{NEWER_THAN_MOST, errant_reason, has_room_for},
 };
 use super::recovery::{CandidateRecord, Loss};
 use crate::{
@@ -186,7 +190,7 @@ pub fn decide(input: &SelectionInput<'_>) -> Decision {
         .collect();
     exclusions.extend(replaceable(input, &exclusions));
     let outcome = choose(input, &exclusions);
-    let candidates = records(input, &exclusions, outcome.as_ref().ok().map(|chosen| &chosen.server));
+    let candidates = records(input, &exclusions, outcome.as_ref().ok());
     Decision { candidates, outcome }
 }
 
@@ -303,8 +307,8 @@ fn best<'a>(input: &SelectionInput<'_>, pool: &[&'a ServerAddr]) -> Option<&'a S
 ///
 /// 1. Chosen earlier in this recovery. Such a server may hold an epoch row that waits for a semi-sync ACK, and could
 ///    then not replicate from another new primary. Among several, the one with a waiting commit comes first.
-/// 2. No handicap (a lock, broken replication, skipped errors or missing privileges).
-/// 3. Promotion rule.
+/// 2. No handicap (a lock, a replication error, skipped errors, missing privileges or no free connections).
+/// 3. Promotion rule, then a running applier.
 /// 4. Number of replicas whose configuration keeps them from replicating from the candidate.
 /// 5. Expected to apply its relay log at most `SLOWER_MS` later than the fastest candidate, which takes `fastest_ms`.
 /// 6. Same zone as the old primary, then same region.
@@ -312,7 +316,7 @@ fn best<'a>(input: &SelectionInput<'_>, pool: &[&'a ServerAddr]) -> Option<&'a S
 /// 8. Number of replicas that need binary logs which the candidate has purged. This ranks below 7 because clients wait
 ///    for the applier, and one transaction can take long, whereas a lost replica can be cloned again.
 /// 9. Server version, oldest first.
-type Rank = ((bool, bool), bool, PromotionRule, usize, bool, (bool, bool), (u64, u64), usize, (u16, u16, u16));
+type Rank = ((bool, bool), bool, (PromotionRule, bool), usize, bool, (bool, bool), (u64, u64), usize, (u16, u16, u16));
 
 fn rank(input: &SelectionInput<'_>, addr: &ServerAddr, fastest_ms: u64) -> Option<Rank> {
     let seen = input.replicas.get(addr)?;
@@ -333,8 +337,8 @@ fn rank(input: &SelectionInput<'_>, addr: &ServerAddr, fastest_ms: u64) -> Optio
     let slow = seen.apply_ms() > fastest_ms.saturating_add(SLOWER_MS);
     Some((
         (idle, fresh),
-        handicap(seen),
-        rule,
+        handicap(input, seen).is_some(),
+        (rule, applier_stopped(seen)),
         stranded,
         slow,
         (zone, region),
@@ -346,7 +350,7 @@ fn rank(input: &SelectionInput<'_>, addr: &ServerAddr, fastest_ms: u64) -> Optio
 
 /// Checks whether a replica was replicating until the primary failed. If it was not, it is lost whichever server is
 /// promoted.
-pub(crate) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
+fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
     // The failover may have stopped the receiver, so its state is no evidence. Its last error survives the stop.
     let broken = |channel: &Channel| {
         let refused = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
@@ -358,7 +362,7 @@ pub(crate) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> b
 
 /// Checks whether `replica` lacks transactions that `source` has purged from its binary logs. Always false on MariaDB,
 /// which does not report purged transactions.
-fn lacks_logs(replica: &Observation, source: &Observation) -> bool {
+pub(crate) fn lacks_logs(replica: &Observation, source: &Observation) -> bool {
     replica.identity.version.flavor == Flavor::MySql && !replica.total().contains(&source.purged)
 }
 

@@ -4,6 +4,7 @@
 //! evidence too, so failure kinds are never merged into a single "down" state (safety.md, "Deciding that a primary is
 //! dead", 1).
 
+mod account;
 mod apply_rate;
 mod failure;
 mod filters;
@@ -15,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::account::{AccountEntry, AccountProblem};
 pub use self::{
     apply_rate::ApplyRate,
     failure::{Failure, FailureKind},
@@ -175,6 +178,12 @@ impl Observation {
     pub fn blank(&self, history: &GtidSet) -> bool {
         let waits = |channel: &Channel| channel.auto_position && channel.receiver == Receiver::Stopped;
         self.executed.is_empty() && !history.is_empty() && self.channels.iter().all(waits)
+    }
+
+    /// Returns whether `count` more connections fit below `max_connections`. True if the server does not report that.
+    pub(crate) fn has_free_connections(&self, count: usize) -> bool {
+        let refuses = self.refuses_new.as_ref().is_some_and(|failure| failure.kind == FailureKind::Saturated);
+        !refuses && self.setup.free_connections.is_none_or(|free| free >= count.min(Setup::FREE_CONNECTIONS_MAX))
     }
 
     /// Returns the start time of the probe.

@@ -4,12 +4,15 @@
 //! The prediction is always computed, so that users can see before a failure what Baton would do and what would be lost
 //! (I11).
 
+mod detection;
 mod risks;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::risks::Plan;
-use super::reason::Reason;
+use super::reason::{Effect, Reason};
 use crate::{
     failover::{
         candidate::{self, Chosen, NoCandidate, SelectionInput},
@@ -47,16 +50,32 @@ pub struct Readiness {
     pub candidates: Vec<CandidateRecord>,
 }
 
+/// A prediction with its typed reason, on which the engine decides. [`Readiness`] has only the reason's name.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assessment {
+    /// The reason of the prediction.
+    pub reason: Reason,
+    /// The prediction as it is reported.
+    pub readiness: Readiness,
+}
+
+impl Assessment {
+    fn no(reason: Reason, message: String, candidates: Vec<CandidateRecord>) -> Self {
+        Self { reason, readiness: Readiness::no(reason, message, candidates) }
+    }
+}
+
 impl Readiness {
-    fn no(reason: &'static str, message: String, candidates: Vec<CandidateRecord>) -> Self {
-        Self { ready: false, reason, message, lost: None, would_promote: None, candidates }
+    fn no(reason: Reason, message: String, candidates: Vec<CandidateRecord>) -> Self {
+        Self { ready: false, reason: reason.name(), message, lost: None, would_promote: None, candidates }
     }
 
     /// Marks the cluster as not ready for failover because no `MysqlFailover` record can be created, unless no failover
     /// would start anyway.
     #[must_use]
     pub fn barred(self, reason: &str) -> Self {
-        if self.begins() { Self::no("RecordForbidden", reason.to_owned(), self.candidates) } else { self }
+        if self.begins() { Self::no(Reason::RecordForbidden, reason.to_owned(), self.candidates) } else { self }
     }
 
     /// Returns the readiness after considering hooks. A mandatory `PreFailover` hook that can never run vetoes every
@@ -67,7 +86,7 @@ impl Readiness {
         let never = hooks.iter().filter(refuses).find_map(|hook| Some((&hook.name, hook.never.as_ref()?)));
         let Some((name, reason)) = never.filter(|_| self.begins()) else { return self };
         Self::no(
-            "HookRefuses",
+            Reason::HookRefuses,
             format!("the PreFailover hook {name} can never run, and its failure aborts every failover: {reason}"),
             self.candidates,
         )
@@ -76,13 +95,13 @@ impl Readiness {
     /// Returns whether a failover would start. It might still have to wait before a server is promoted.
     #[must_use]
     pub fn begins(&self) -> bool {
-        self.ready || Reason::TooFewAckers.is(self.reason) || risks::REASONS.iter().any(|risk| risk.is(self.reason))
+        self.ready || Effect::of_stored(self.reason) != Effect::Blocks
     }
 
     /// Whether a failover would begin and then wait before the new primary can commit.
     #[must_use]
     pub fn waits(&self) -> bool {
-        Reason::TooFewAckers.is(self.reason) || Reason::Locked.is(self.reason)
+        Effect::of_stored(self.reason) == Effect::Waits
     }
 
     /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
@@ -109,9 +128,32 @@ impl Readiness {
 /// does.
 #[must_use]
 pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
+    evaluate(snapshot, primary, policy, blocked).readiness
+}
+
+/// Like [`assess`], and also returns the typed reason.
+#[doc(hidden)]
+#[must_use]
+pub fn evaluate(
+    snapshot: &Snapshot,
+    primary: Option<&ServerAddr>,
+    policy: &Policy,
+    blocked: Option<&str>,
+) -> Assessment {
     let Some(primary) = primary else {
-        return Readiness::no("NoPrimary", "Baton has not identified a primary".to_owned(), Vec::new());
+        return Assessment::no(Reason::NoPrimary, "Baton has not identified a primary".to_owned(), Vec::new());
     };
+    let recovery = predict_recovery(snapshot, primary, policy, blocked);
+    if recovery.reason.effect() != Effect::Blocks
+        && let Some(message) = detection::obstacle(snapshot, primary, policy)
+    {
+        return Assessment::no(Reason::NotProven, message, recovery.readiness.candidates);
+    }
+    recovery
+}
+
+/// Predicts the failover that would follow once the primary's death is detected.
+fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, blocked: Option<&str>) -> Assessment {
     let durability = Durability::found(snapshot, primary);
     let old = snapshot.last(primary);
     let replicas = arrived(snapshot, primary);
@@ -139,6 +181,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     let plan = |chosen: &Chosen| {
         let chosen = replicas.get_key_value(&chosen.server)?;
         Some(Plan {
+            snapshot,
             old: old.map(|seen| (primary, seen)),
             chosen,
             replicas: &replicas,
@@ -147,29 +190,24 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         })
     };
     match decision.outcome {
-        _ if let Some((reason, message)) = disabled(primary, policy) => {
-            Readiness::no(reason.name(), message, candidates)
-        }
+        _ if let Some((reason, message)) = disabled(primary, policy) => Assessment::no(reason, message, candidates),
         _ if let Some((server, connection)) = snapshot.other_owner() => {
-            Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
+            Assessment::no(Reason::OtherOwner, candidate::other_owner(server, connection), candidates)
         }
-        _ if blocked.is_some() => {
-            Readiness::no(Reason::Blocked.name(), blocked.unwrap_or_default().to_owned(), candidates)
-        }
+        _ if let Some(message) = blocked => Assessment::no(Reason::Blocked, message.to_owned(), candidates),
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
-            let message = cannot_fence_message(&durability, &trusted, &lost);
-            Readiness::no("CannotFence", message, candidates)
+            Assessment::no(Reason::CannotFence, cannot_fence_message(&durability, &trusted, &lost), candidates)
         }
         // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
         // determine the loss.
-        Err(NoCandidate::KnownLoss(_)) if !responds => ready(&durability, None, candidates),
+        Err(NoCandidate::KnownLoss(_)) if !responds => with_choice(None, None, ready(&durability, None, candidates)),
         Err(NoCandidate::KnownLoss(_)) => {
             let message = "a failover would be refused, because no eligible replica has received all of the primary's \
                  transactions";
-            Readiness::no("NoCandidate", message.to_owned(), candidates)
+            Assessment::no(Reason::NoCandidate, message.to_owned(), candidates)
         }
-        Err(reason @ NoCandidate::MayLose) => Readiness::no("MayLose", reason.to_string(), candidates),
-        Err(reason) => Readiness::no("NoCandidate", reason.to_string(), candidates),
+        Err(reason @ NoCandidate::MayLose) => Assessment::no(Reason::MayLose, reason.to_string(), candidates),
+        Err(reason) => Assessment::no(Reason::NoCandidate, reason.to_string(), candidates),
         Ok(chosen) => {
             let shortage = too_few(&chosen, snapshot, &replicas, &durability, policy);
             with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
@@ -211,14 +249,15 @@ fn with_stable_reasons(
 
 /// Turns `ready` into a not-ready result if the plan has a risk, or if there are too few semi-sync replicas
 /// (`shortage`).
-fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
+fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Assessment {
     if let Some(shortage) = shortage {
         let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();
-        return Readiness::no(Reason::TooFewAckers.name(), shortage + &cause, ready.candidates);
+        return Assessment::no(Reason::TooFewAckers, shortage + &cause, ready.candidates);
     }
-    let Some(plan) = plan else { return ready };
+    let Some(plan) = plan else { return Assessment { reason: Reason::Ready, readiness: ready } };
     if let Some((reason, message)) = plan.risk() {
-        return Readiness { ready: false, reason: reason.name(), message, lost: None, ..ready };
+        let readiness = Readiness { ready: false, reason: reason.name(), message, lost: None, ..ready };
+        return Assessment { reason, readiness };
     }
     let filters = plan.chosen.1.filters();
     if !filters.is_empty() {
@@ -226,7 +265,7 @@ fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Rea
         ready.message += &exception;
         ready.lost = ready.lost.map(|lost| lost + &exception);
     }
-    ready
+    Assessment { reason: Reason::Ready, readiness: ready }
 }
 
 /// Returns the reason why commits on the chosen server would wait forever for ACKs. Returns `None` if enough other
@@ -246,7 +285,12 @@ fn too_few(
     let follows = |(addr, replica): &(&ServerAddr, &Observation)| {
         let other = **addr != chosen.server && !policy.rebuilding.contains(*addr);
         let blank = policy.exclusion_reason(addr).is_some() && replica.blank(&have);
-        other && !blank && candidate::cannot_follow(replica, seen, &have).is_none()
+        // A replica is repointed only after it has applied its relay log.
+        let stuck = |channel: &Channel| {
+            !channel.applier_running && channel.applier_error.is_some() && !channel.drained(&replica.executed)
+        };
+        let applies = !replica.channels.iter().any(stuck);
+        other && !blank && applies && candidate::cannot_follow(replica, seen, &have).is_none()
     };
     let others: BTreeMap<_, _> = replicas.iter().filter(follows).collect();
     let (must, can) = match policy.semi_sync {
@@ -347,173 +391,10 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
     };
     Readiness {
         ready: true,
-        reason: "Ready",
+        reason: Reason::Ready.name(),
         message: format!("{successor} would be promoted; {lost}"),
         lost: Some(lost.to_owned()),
         would_promote: best,
         candidates,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        model::{observation::FailureKind, policy::DataLoss},
-        testing::snapshot::{Cluster, addr, policy, transactions},
-    };
-
-    fn assess_now(cluster: &mut Cluster, policy: &Policy) -> Readiness {
-        assess(&cluster.look(), Some(&addr("p")), policy, None)
-    }
-
-    /// Sets the primary to `last` transactions, with its replicas a few behind.
-    fn busy(cluster: &mut Cluster, last: u64) {
-        cluster.server("p").observation.executed = transactions(1, last);
-        for (name, behind) in [("r1", last % 3), ("r2", last % 2)] {
-            let seen = &mut cluster.server(name).observation;
-            seen.executed = transactions(1, last - 5 - behind);
-            seen.channels[0].received = transactions(1, last - behind);
-        }
-    }
-
-    #[test]
-    fn readiness_is_stable_under_write_load() {
-        for semi_sync in [false, true] {
-            let mut cluster = Cluster::primary_and_replicas(2);
-            if semi_sync {
-                cluster.semi_sync(1);
-            }
-            let first = assess_now(&mut cluster, &policy());
-            let lost = if semi_sync { "no confirmed write" } else { "that no replica has received" };
-            assert!(first.ready && first.message.contains(lost), "{first:?}");
-            assert!(first.lost().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)), "{first:?}");
-            for last in 200..206 {
-                busy(&mut cluster, last);
-                assert_eq!(assess_now(&mut cluster, &policy()), first);
-            }
-        }
-    }
-
-    #[test]
-    fn readiness_does_not_depend_on_probe_order() {
-        let mut cluster = Cluster::primary_and_replicas(2);
-        cluster.semi_sync(1);
-        let first = assess_now(&mut cluster, &policy());
-        for (ahead, behind, more) in [("r1", "r2", 0), ("r2", "r1", 10)] {
-            for (name, last) in [("p", 200 + more), (ahead, 202 + more), (behind, 201 + more)] {
-                let seen = &mut cluster.server(name).observation;
-                seen.executed = transactions(1, last);
-                seen.channels.iter_mut().for_each(|channel| channel.received = transactions(1, last));
-            }
-            assert_eq!(assess_now(&mut cluster, &policy()), first, "{ahead} was probed last");
-        }
-    }
-
-    #[test]
-    fn replica_with_a_stopped_receiver_counts_as_missing_transactions() {
-        let mut cluster = Cluster::primary_and_replicas(1);
-        cluster.semi_sync(1);
-        cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
-        cluster.server("p").observation.executed = transactions(1, 105);
-        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 0;
-        let found = assess_now(&mut cluster, &policy());
-        assert_eq!((found.ready, found.reason), (false, "NoCandidate"), "{found:?}");
-        let mut accept = policy();
-        accept.failover.data_loss = Some(DataLoss::Accept);
-        let found = assess_now(&mut cluster, &accept);
-        assert!(found.ready && found.message.contains("has not received would be lost"), "{found:?}");
-    }
-
-    #[test]
-    fn relay_log_backlog_prevents_readiness_only_with_relay_log_refuse() {
-        let mut cluster = Cluster::primary_and_replicas(1);
-        let seen = &mut cluster.server("r1").observation;
-        (seen.executed, seen.channels[0].seconds_behind) = (transactions(1, 50), Some(600));
-        assert!(assess_now(&mut cluster, &policy()).ready, "a failover would wait for the relay log");
-        let mut refuse = policy();
-        refuse.promotion.relay_log = crate::model::policy::RelayLog::Refuse;
-        let found = assess_now(&mut cluster, &refuse);
-        assert!(!found.ready && found.candidates[0].reason.contains("relayLog is Refuse"), "{found:?}");
-    }
-
-    /// A replica of the future primary can send ACKs to it immediately.
-    #[test]
-    fn semi_sync_shortage_is_reported_and_replicas_of_the_candidate_count() {
-        let mut cluster = Cluster::primary_and_replicas(1);
-        cluster.semi_sync(1);
-        let found = assess_now(&mut cluster, &policy());
-        assert_eq!((found.ready, found.begins(), found.reason), (false, true, "TooFewAckers"), "{found:?}");
-        cluster.add("below");
-        cluster.follow("below", "r1");
-        cluster.semi_sync(1);
-        // The primary counts only its direct semi-sync replica.
-        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
-        let found = assess_now(&mut cluster, &policy());
-        assert_eq!(found.would_promote, Some(addr("r1")), "{found:?}");
-    }
-
-    #[test]
-    fn only_semi_sync_replicas_count_as_responding_when_the_primary_cannot_be_fenced() {
-        let mut cluster = Cluster::primary_and_replicas(3);
-        cluster.semi_sync(1);
-        let asynchronous = &mut cluster.server("r3").observation.semi_sync;
-        (asynchronous.replica_enabled, asynchronous.replica_active) = (Some(false), false);
-        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 2;
-        cluster.look();
-        cluster.fail("r2", crate::model::observation::FailureKind::Refused);
-        let found = assess_now(&mut cluster, &policy());
-        assert_eq!(found.reason, "CannotFence");
-        assert!(found.message.ends_with("(required: 2, responding: 1)"), "{found:?}");
-    }
-
-    #[test]
-    fn every_excluded_server_is_listed_with_its_reason() {
-        let mut cluster = Cluster::primary_and_replicas(5);
-        cluster.server("r1").observation.settings.log_bin = false;
-        cluster.look();
-        cluster.fail("r2", FailureKind::Refused);
-        let mut policy = policy();
-        policy.maintenance.insert(addr("r3"));
-        policy.rebuilding.insert(addr("r5"));
-        let found = assess_now(&mut cluster, &policy);
-        let reasons: Vec<_> =
-            found.candidates.iter().map(|one| format!("{} {}", one.server.host(), one.reason)).collect();
-        assert_eq!(found.would_promote, Some(addr("r4")));
-        assert_eq!(
-            reasons,
-            [
-                "r4 best candidate, with promotion rule Neutral".to_owned(),
-                "r1 binary logging is disabled (log_bin=OFF)".to_owned(),
-                "r2 the server does not respond: refused".to_owned(),
-                "r3 the server is under maintenance".to_owned(),
-                "r5 the server is being rebuilt".to_owned(),
-            ]
-        );
-    }
-
-    #[test]
-    fn reason_names_what_blocks_a_failover() {
-        let mut cluster = Cluster::primary_and_replicas(1);
-        let reason = |cluster: &mut Cluster, policy: &Policy| assess_now(cluster, policy).reason;
-        let with = |change: fn(&mut Policy)| {
-            let mut policy = policy();
-            change(&mut policy);
-            policy
-        };
-        assert_eq!(reason(&mut cluster, &with(|policy| policy.paused = true)), "Paused");
-        let detect_only = with(|policy| policy.failover.mode = Mode::DetectOnly);
-        assert_eq!(reason(&mut cluster, &detect_only), "DetectOnly");
-        let resting = with(|policy| policy.maintenance.extend([addr("p")]));
-        assert_eq!(reason(&mut cluster, &resting), "Maintenance");
-        let blocked = assess(&cluster.look(), Some(&addr("p")), &policy(), Some("shop-1 started a cooldown"));
-        assert_eq!((blocked.reason, blocked.message.as_str()), ("Blocked", "shop-1 started a cooldown"));
-        assert_eq!(assess(&cluster.look(), None, &policy(), None).reason, "NoPrimary");
-        let refuse = with(|policy| policy.failover.data_loss = Some(DataLoss::Refuse));
-        assert_eq!(reason(&mut cluster, &refuse), "MayLose", "replication is asynchronous");
-        cluster.semi_sync(1);
-        assert_eq!(reason(&mut cluster, &refuse), "TooFewAckers", "no semi-sync replica would be left for r1");
-        cluster.fail("r1", FailureKind::Silent);
-        assert_eq!(reason(&mut cluster, &policy()), "NoCandidate");
     }
 }

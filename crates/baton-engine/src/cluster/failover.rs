@@ -278,8 +278,8 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
         let lost = |analysis: &Analysis| analysis.calls_for_failover() && analysis.server == record.old_primary;
-        let ready = readiness::assess(&self.snapshot, Some(&record.old_primary), policy, None).begins();
-        !(ready && analyses.iter().any(lost))
+        let reason = readiness::evaluate(&self.snapshot, Some(&record.old_primary), policy, None).reason;
+        !(reason.effect().starts_failover(false) && analyses.iter().any(lost))
     }
 
     pub(super) fn stop_recovery(&mut self) {

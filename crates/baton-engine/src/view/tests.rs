@@ -168,3 +168,21 @@ fn global_pause_is_reported_separately_from_spec_paused() {
     );
     assert_eq!(paused(Some("paused by ann")), ConditionValue::new(Some(true), "AllPaused", "paused by ann"));
 }
+
+#[test]
+fn waiting_commits_are_reported_with_the_errors_of_the_receivers() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.semi_sync(1);
+    assert_eq!(status(&cluster.look(), &policy()).durable.value, Some(true));
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 0;
+    let channel = &mut cluster.server("r1").observation.channels[0];
+    let error = baton_core::model::observation::ThreadError { code: 1040, message: "Too many connections".to_owned() };
+    (channel.receiver, channel.receiver_error) = (Receiver::Connecting, Some(error));
+    let view = status(&cluster.look(), &policy());
+    assert_eq!((view.durable.value, view.durable.reason), (Some(false), "TooFewAckers"));
+    let waiting = view.analyses.iter().find(|it| it.code == "LockedSemiSyncPrimaryHypothesis").unwrap();
+    let problem = view.servers[1].problems.last().unwrap();
+    for message in [&view.durable.message, &view.replicating.message, &waiting.message, problem] {
+        assert!(message.contains("error 1040: Too many connections; hint: raise max_connections"), "{message}");
+    }
+}

@@ -16,7 +16,7 @@ pub enum Part {
     Executed,
     /// Names and values of the semi-sync system variables.
     SemiSyncVariables,
-    /// Names and values of the status variables for semi-sync, heartbeats and uptime.
+    /// Names and values of the status variables for semi-sync, heartbeats, uptime and connections.
     Status,
     /// One row per channel with the number of heartbeats received.
     Heartbeats,
@@ -146,7 +146,7 @@ fn settings(version: Version) -> String {
     let common = "@@server_id AS server_id, @@hostname AS hostname, @@report_host AS report_host, \
                   @@report_port AS report_port, @@global.read_only AS read_only, @@log_bin AS log_bin, \
                   @@global.binlog_format AS binlog_format, @@relay_log_recovery AS relay_log_recovery, \
-                  @@global.sync_binlog AS sync_binlog, \
+                  @@global.sync_binlog AS sync_binlog, @@global.max_connections AS max_connections, \
                   @@global.innodb_flush_log_at_trx_commit AS flush_log";
     let renamed = if version.has_replica_variables() {
         "@@log_replica_updates AS log_replica_updates, @@global.replica_net_timeout AS net_timeout"
@@ -200,7 +200,7 @@ fn status(version: Version) -> String {
         "SHOW GLOBAL STATUS WHERE Variable_name IN ({heartbeats}'Rpl_semi_sync_source_status', \
          'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_replica_status', \
          'Rpl_semi_sync_master_status', 'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
-         'Rpl_semi_sync_slave_status', 'Uptime')"
+         'Rpl_semi_sync_slave_status', 'Uptime', 'Threads_connected')"
     )
 }
 

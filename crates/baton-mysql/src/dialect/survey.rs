@@ -2,7 +2,7 @@
 //! belonging to one `MysqlCluster`.
 
 use super::quote;
-use baton_core::model::version::Version;
+use baton_core::model::version::{Flavor, Version};
 
 /// Reads the global variables for TLS, the event scheduler, skipped errors and replication filters. A server omits
 /// those that it does not have.
@@ -26,6 +26,35 @@ pub(crate) fn stored_accounts(version: Version, encrypted: bool) -> String {
     let channel = if version.has_channels() { "Channel_name" } else { "''" };
     let password = if encrypted { "User_password" } else { "NULL" };
     format!("SELECT {channel} AS channel, User_name AS user, {password} AS password FROM mysql.slave_master_info")
+}
+
+/// Shows the definition of the session's own account, which needs no privilege.
+pub(crate) const OWN_DEFINITION: &str = "SHOW CREATE USER CURRENT_USER()";
+
+/// Selects the accounts with `REPLICATION SLAVE`. `age` is the age of the password in seconds, and `lifetime` its limit
+/// in days. The password hash does not leave the server. `None` for MySQL 5.6, which does not record the age.
+pub(crate) fn replication_accounts(version: Version) -> Option<&'static str> {
+    match version.flavor {
+        // MariaDB marks a password as expired by a change time of 0. The bit of `access` is `REPLICATION SLAVE`.
+        Flavor::MariaDb => Some(
+            "SELECT User AS user, CRC32(CONCAT_WS(',', HEX(Host), HEX(JSON_VALUE(Priv, '$.plugin')), \
+             HEX(JSON_VALUE(Priv, '$.authentication_string')))) % 65536 AS checksum, \
+             JSON_VALUE(Priv, '$.account_locked') AS locked, \
+             JSON_VALUE(Priv, '$.password_last_changed') = 0 AS expired, JSON_VALUE(Priv, '$.ssl_type') > 0 AS tls, \
+             IF(JSON_VALUE(Priv, '$.password_lifetime') >= 0, JSON_VALUE(Priv, '$.password_lifetime'), \
+             @@default_password_lifetime) AS lifetime, \
+             UNIX_TIMESTAMP() - CAST(JSON_VALUE(Priv, '$.password_last_changed') AS SIGNED) AS age \
+             FROM mysql.global_priv WHERE CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & 524288 LIMIT 64",
+        ),
+        Flavor::MySql if version.mysql_since((5, 7, 6)) => Some(
+            "SELECT User AS user, CRC32(CONCAT_WS(',', HEX(Host), HEX(plugin), HEX(authentication_string))) % 65536 \
+             AS checksum, account_locked = 'Y' AS locked, password_expired = 'Y' AS expired, ssl_type <> '' AS tls, \
+             IFNULL(password_lifetime, @@default_password_lifetime) AS lifetime, \
+             UNIX_TIMESTAMP() - UNIX_TIMESTAMP(password_last_changed) AS age \
+             FROM mysql.user WHERE Repl_slave_priv = 'Y' LIMIT 64",
+        ),
+        Flavor::MySql => None,
+    }
 }
 
 /// Shows `binlog-do-db` and `binlog-ignore-db`. It waits while a commit writes the binary log.

@@ -15,7 +15,7 @@ pub(crate) struct Process {
     pub(crate) user: String,
     pub(crate) host: String,
     pub(crate) command: String,
-    seconds: u64,
+    pub(crate) seconds: u64,
     state: String,
     info: String,
 }

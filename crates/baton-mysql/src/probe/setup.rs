@@ -59,6 +59,7 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
         unstored_account: survey.channels.iter().all(Definition::lacks_stored_account) && !survey.channels.is_empty(),
         restart_risk: risks.filter_map(|channel| restart_risk(channel, checks)).next().map(str::to_owned),
         logins: checks.trials.iter().map(login).collect(),
+        accounts: survey.accounts.clone(),
         portable_channels: portable.map(|channel| channel.name.clone()).collect(),
         events: survey.events.clone(),
         optional_rights: survey.missing_for_events.iter().copied().chain(tags).map(str::to_owned).collect(),
@@ -68,8 +69,14 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
 }
 
 fn login(trial: &LoginTest) -> Login {
-    let (user, refusal) = (trial.account.user.clone(), trial.refusal.clone());
-    Login { user, from_secret: trial.from_secret, refusal, accepted_elsewhere: false }
+    Login {
+        user: trial.account.user.clone(),
+        from_secret: trial.from_secret,
+        refusal: trial.refusal.as_ref().map(|refusal| refusal.reason.clone()),
+        accepted_elsewhere: false,
+        problem: trial.refusal.as_ref().and_then(|refusal| refusal.problem),
+        requires_tls: trial.requires_tls,
+    }
 }
 
 /// Returns why the channel's receiver might not start again after a stop, if there is a reason. MySQL forgets an

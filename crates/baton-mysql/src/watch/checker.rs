@@ -62,12 +62,14 @@ pub(super) struct Checker {
 struct UserQueries {
     session: Option<Session>,
     backoffs: BTreeMap<&'static str, (Instant, String)>,
+    /// The lag query that the known lag comes from.
+    lag_query: Option<String>,
 }
 
 impl Checker {
     /// Runs the background checks until the server's probe task ends. It pauses while probes fail or urgent probing is
     /// on. The first round starts as soon as the probe task connects, even during urgent probing, because query results
-    /// decide which servers may be promoted.
+    /// decide which servers may be promoted. For the same reason, an unknown lag is always queried.
     pub(super) async fn run(mut self) {
         let (mut tested_at, mut refusals) = (None::<Instant>, 0_u32);
         let (mut started, mut queried_at) = (false, None::<Instant>);
@@ -77,11 +79,24 @@ impl Checker {
             tokio::select! {
                 () = sleep(ROUND) => {}
                 Ok(_) = self.connected.wait_for(|connected| *connected), if !started => {}
-            }
-            if !*self.connected.borrow() || (started && self.pace.borrow().hurry_ms.is_some()) {
-                continue;
+                Ok(()) = self.options.changed() => {}
             }
             let options = self.options.borrow().clone();
+            if user_queries.lag_query != options.queries.lag {
+                // The result of another query says nothing about this one.
+                user_queries.lag_query.clone_from(&options.queries.lag);
+                user_queries.backoffs.remove(Facts::LAG);
+                self.update(|checks| checks.facts.lag_s = None);
+            }
+            if !*self.connected.borrow() {
+                continue;
+            }
+            if started && self.pace.borrow().hurry_ms.is_some() {
+                if self.lacks_lag(&options) {
+                    Box::pin(self.run_user_queries(&options, &mut user_queries, false)).await;
+                }
+                continue;
+            }
             let every = if refusals == 0 { options.check_interval(TEST_CONNECT_INTERVAL) } else { TEST_CONNECT_RETRY };
             if started && due(tested_at, every) {
                 tested_at = Some(Instant::now());
@@ -99,6 +114,11 @@ impl Checker {
                 Box::pin(self.run_user_queries(&options, &mut user_queries, all)).await;
             }
         }
+    }
+
+    /// Returns whether the server is a replica whose lag should be known and is not.
+    fn lacks_lag(&self, options: &Options) -> bool {
+        options.queries.lag.is_some() && !self.pace.borrow().held && self.checks.borrow().facts.lag_s.is_none()
     }
 
     /// Opens a test connection, runs the periodic check on it, and passes it to the action executor. Takes and returns
@@ -150,7 +170,8 @@ impl Checker {
     }
 
     /// Runs the lag query, and the other queries too if `all` is set. A fact whose query fails keeps its last value, except for the
-    /// lag, which becomes unknown. The lag is not queried while the primary cannot write its heartbeat.
+    /// lag, which becomes unknown. A known lag is not queried again while the primary cannot write its heartbeat. A
+    /// first sample from that time can only be too high.
     async fn run_user_queries(&self, options: &Options, user_queries: &mut UserQueries, all: bool) {
         let queries = &options.queries;
         let mut facts = self.checks.borrow().facts.clone();
@@ -181,7 +202,8 @@ impl Checker {
             }
         }
         facts.semi_sync_priority = priority.and_then(|text| text.parse().ok());
-        if self.pace.borrow().lag {
+        let wanted = self.pace.borrow().lag;
+        if wanted || self.lacks_lag(options) {
             let lag =
                 self.run_user_query(options, user_queries, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
                     let number =

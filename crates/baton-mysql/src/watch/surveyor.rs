@@ -40,6 +40,8 @@ const ACCEPTED_FOR: Duration = Duration::from_secs(10);
 /// First and longest time until a replication account that failed its test login is tested again. Failed logins fill
 /// the error log and can lock the account.
 const REFUSED_FOR: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(120));
+/// Time for which a successful test login stays valid after the next one was due, if that one has no result.
+const ACCEPTED_GRACE: Duration = Duration::from_secs(60);
 /// Wait before the owner lock is checked again. A closing session releases its two locks one after the other, which can
 /// briefly appear as another owner.
 const LOCK_RECHECK: Duration = Duration::from_millis(50);
@@ -123,10 +125,14 @@ impl Surveyor {
             let survey = survey::take(&mut connection.session, connection.binlog_filters.clone()).await?;
             regranted =
                 self.checker.checks.borrow().survey.as_ref().is_some_and(|old| old.privileges != survey.privileges);
-            self.publish(&connection.session, &options, survey).await;
+            self.publish(&mut connection.session, &options, survey).await?;
             (self.next_survey, self.rounds) =
                 (Instant::now() + options.check_interval(SURVEY_EVERY) - ROUND / 2, self.rounds.saturating_add(1));
             connection.options = options;
+        } else if urgent && self.retries.iter().any(|(trial, ..)| trial.refusal.is_some()) {
+            // A failover may be waiting for a user to fix the account.
+            self.try_accounts(&connection.session, &options).await;
+            self.checker.update(|checks| checks.trials = self.trials());
         }
         if regranted {
             // Reconnect after the grants changed, because a session keeps the global privileges from its login.
@@ -181,12 +187,34 @@ impl Surveyor {
     }
 
     /// Tests the replication accounts, then publishes their results and the server's configuration in one update.
-    async fn publish(&mut self, session: &Session, options: &Options, survey: Survey) {
+    async fn publish(
+        &mut self,
+        session: &mut Session,
+        options: &Options,
+        mut survey: Survey,
+    ) -> Result<(), SessionError> {
         let checker = self.checker.clone();
         if self.rounds > 0 {
             checker.update(|checks| checks.account.note(self.own_account(&survey)));
         }
-        let discovered = checker.servers.as_ref().and_then(|servers| servers.inventory().replica_account());
+        self.try_accounts(session, options).await;
+        if !self.retries.iter().any(|(trial, ..)| trial.from_secret && trial.refusal.is_none()) {
+            survey.accounts = survey::replication_accounts(session).await?;
+        }
+        checker.update(|checks| {
+            checks.trials = self.trials();
+            checks.checkup.lacks = privileges::missing(session.version, &survey.privileges);
+            checks.host_len = checker.addr.host().len();
+            checks.certificate_name = options.tls.names.get(&checker.addr).cloned();
+            checks.secret_account = options.replication.is_some();
+            checks.survey = Some(Arc::new(survey));
+        });
+        Ok(())
+    }
+
+    /// Tests the Secret's replication account and the one that was read from a replica, as far as that is due.
+    async fn try_accounts(&mut self, session: &Session, options: &Options) {
+        let discovered = self.checker.servers.as_ref().and_then(|servers| servers.inventory().replica_account());
         let discovered =
             discovered.filter(|discovered| options.replication.as_ref().is_none_or(|secret| !secret.is(discovered)));
         let accounts = [(options.replication.clone(), true), (discovered.as_deref().cloned(), false)];
@@ -196,14 +224,10 @@ impl Surveyor {
             retries.extend(Box::pin(self.try_account(session, options, account, from_secret)).await);
         }
         self.retries = retries;
-        checker.update(|checks| {
-            checks.trials = self.retries.iter().map(|(trial, ..)| trial.clone()).collect();
-            checks.checkup.lacks = privileges::missing(session.version, &survey.privileges);
-            checks.host_len = checker.addr.host().len();
-            checks.certificate_name = options.tls.names.get(&checker.addr).cloned();
-            checks.secret_account = options.replication.is_some();
-            checks.survey = Some(Arc::new(survey));
-        });
+    }
+
+    fn trials(&self) -> Vec<LoginTest> {
+        self.retries.iter().map(|(trial, ..)| trial.clone()).collect()
     }
 
     /// Returns the replication account of a replica's one working channel inside the cluster. The primary's channels
@@ -236,16 +260,18 @@ impl Surveyor {
             return before;
         }
         let server = (&self.checker.addr, session.version);
-        let Ok(refusal) = login::refusal(server, &account, options, &self.checker.known, options.connect_ms).await
-        else {
-            return before;
+        let Ok(result) = login::test(server, &account, options, &self.checker.known, options.connect_ms).await else {
+            return before.filter(|(trial, due, _)| trial.refusal.is_some() || due.elapsed() < ACCEPTED_GRACE);
         };
         let refused_for = before.filter(|(trial, ..)| trial.refusal.is_some()).map(|(.., pause)| pause * 2);
-        let pause = match refusal {
-            Some(_) => refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1),
-            None => options.check_interval(ACCEPTED_FOR),
+        let pause = match &result {
+            // The password is not the cause, so further tests cannot lock the account.
+            Err(refusal) if refusal.problem.is_some() => REFUSED_FOR.0,
+            Err(_) => refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1),
+            Ok(_) => options.check_interval(ACCEPTED_FOR),
         };
-        Some((LoginTest { account, from_secret, refusal }, Instant::now() + pause, pause))
+        let trial = LoginTest { account, from_secret, requires_tls: matches!(result, Ok(true)), refusal: result.err() };
+        Some((trial, Instant::now() + pause, pause))
     }
 }
 

@@ -72,6 +72,27 @@ async fn downtime_ends_for_good_when_the_server_replicates_again() {
 }
 
 #[tokio::test]
+async fn dead_passive_co_primary_is_downtimed_after_its_replicas_were_relocated() {
+    for (analysis, began, expected) in [
+        ("DeadCoPrimary", "2026-01-02T03:04:04Z", &["r1:3306"][..]),
+        ("DeadIntermediatePrimary", "2026-01-02T03:04:04Z", &[]),
+        // The server responded after that record, and has failed again.
+        ("DeadCoPrimary", "2026-01-02T03:00:00Z", &[]),
+    ] {
+        let mut servers = snapshot::Cluster::primary_and_replicas(2);
+        servers.look();
+        servers.fail("r1", FailureKind::Refused);
+        let mut shop = cluster("shop", &mut servers);
+        let record = json!({
+            "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFailover", "metadata": { "creationTimestamp": began },
+            "spec": { "clusterName": "shop", "role": "IntermediatePrimary", "cause": { "analysis": analysis, "server": "r1:3306" } },
+        });
+        shop.records = Arc::new(vec![serde_json::from_value(record).unwrap()]);
+        assert_eq!(downtimed(shop).await, expected, "{analysis} at {began}");
+    }
+}
+
+#[tokio::test]
 async fn uptime_is_in_seconds_as_of_the_last_probe() {
     let mut servers = snapshot::Cluster::primary_and_replicas(1);
     servers.server("p").observation.setup.uptime = Some((12, Mono(servers.snapshot.at.0 - 5000)));

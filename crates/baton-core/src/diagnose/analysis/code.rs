@@ -239,7 +239,7 @@ codes! {
         "Enable or disable each event on the primary, and keep its definer.";
     ReplicationAccountRefused, -, Warning, Nothing, structure,
         "Baton could not log in to the server with a replication account.",
-        "Correct replication-password in the Secret, or create the account on the server.";
+        "Apply the fix that the analysis message gives for its cause.";
     LeftoverChannel, -, Warning, Nothing, structure,
         "The server has a replication channel that is not part of this cluster and receives nothing.",
         "Remove the channel if it is left over from an earlier topology.";

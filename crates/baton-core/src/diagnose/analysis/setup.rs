@@ -41,10 +41,11 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
 }
 
 fn refused_account(seen: &Observation) -> Vec<String> {
-    let relevant = seen.setup.logins.iter().filter(|login| login.from_secret || login.accepted_elsewhere);
+    let relevant = seen.setup.logins.iter().filter(|login| login.from_secret || login.refuses_replicas());
     let refused = relevant.filter_map(|login| {
         let origin = if login.from_secret { "the Secret" } else { "the replicas' channels" };
-        Some(format!("rejects the replication account {} from {origin}: {}", login.user, login.refusal.as_ref()?))
+        let (user, refusal) = (&login.user, login.refusal.as_ref()?);
+        Some(format!("rejects the replication account {user} from {origin}: {refusal}; {}", login.remedy()))
     });
     refused.collect()
 }

@@ -1,4 +1,5 @@
-//! Source tests as evidence about a silent primary, for replicas whose heartbeats are too rare (safety.md, "Deciding", 2).
+//! Source tests as evidence about a silent primary, for replicas whose heartbeats would take longer (safety.md,
+//! "Deciding", 2).
 //!
 //! A restart of the receiver gives the same evidence. But MySQL needs two seconds to stop a receiver that is connecting,
 //! and the failover would have to wait for that.
@@ -41,7 +42,9 @@ pub fn source_tests(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis])
         if in_contact(state, channel) {
             return Vec::new();
         }
-        let due = policy.exclusion_reason(addr).is_none() && needs_test(seen, channel, since);
+        let due = policy.exclusion_reason(addr).is_none()
+            && decides(state, channel, &policy.detection)
+            && can_start(seen, channel, since);
         tests.extend(channel.source.clone().filter(|_| due).map(|source| PlannedAction {
             server: addr.clone(),
             action: Action::StartSourceTest { source },
@@ -72,23 +75,31 @@ fn uses_semi_sync(snapshot: &Snapshot, policy: &Policy) -> bool {
     policy.semi_sync.is_some() || probes.any(|seen| seen.semi_sync.acknowledges())
 }
 
-fn needs_test(seen: &Observation, channel: &Channel, since: Mono) -> bool {
-    let frequent = |interval_ms| (1..=HEARTBEAT_MS_MAX).contains(&interval_ms);
+/// Checks whether a test, and not a missed heartbeat, decides for this channel.
+///
+/// A test also fails if only new connections do, and an idle primary then shows itself only by its next heartbeat. So
+/// frequent heartbeats are awaited, unless the primary's writes stopped with the failure and a test ends much sooner.
+fn decides(state: &ServerState, channel: &Channel, detection: &Detection) -> bool {
+    let busy = state.hearing.get(&channel.name).is_some_and(|contact| contact.busy);
+    let frequent = channel.heartbeat_interval_ms.filter(|interval_ms| (1..=HEARTBEAT_MS_MAX).contains(interval_ms));
+    frequent.is_none_or(|interval_ms| busy && detection.silence_ms(interval_ms) > detection.answer_ms.saturating_mul(2))
+}
+
+fn can_start(seen: &Observation, channel: &Channel, since: Mono) -> bool {
     seen.setup.tests_source
         && seen.setup.source_test.is_none()
         && channel.receiver == Receiver::Running
-        && !channel.heartbeat_interval_ms.is_some_and(frequent)
         && seen.began() >= since.plus_ms(QUIET_MS)
 }
 
-/// Returns what the replica's source test shows, or `None` if it has none that belongs to this failure.
+/// Returns what the replica's source test shows, or `None` if it has none that counts for this failure.
 pub(super) fn verdict(
     suspect: Suspect<'_>,
     state: &ServerState,
     channel: &Channel,
     detection: &Detection,
 ) -> Option<(Verdict, String)> {
-    let (seen, start) = (state.answering()?, state.source_test?);
+    let (seen, start) = (state.answering()?, state.source_test.filter(|_| decides(state, channel, detection))?);
     let test = seen.setup.source_test.as_ref().filter(|test| test.source == channel.source && !test.answered())?;
     // An older test can hang because of an outage that has ended, including an outage of the replica itself.
     let current = start.after >= suspect.since && state.back_at <= Some(start.after);
@@ -114,7 +125,7 @@ mod tests {
             observation::{SourceTest, ThreadError},
             policy::SemiSync,
         },
-        testing::snapshot::{Cluster, addr, policy},
+        testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
     /// Returns a cluster with MySQL's default heartbeat, whose primary has just stopped responding.
@@ -168,6 +179,43 @@ mod tests {
         assert_eq!(receivers_to_restart(&cluster.snapshot, &policy(), &analyse(&cluster.snapshot, &policy())), []);
         probe_after(&mut cluster, 60);
         assert!(fails_over(&cluster));
+    }
+
+    /// Returns the time from the first failed probe to the failover, in milliseconds. Each planned test hangs.
+    fn detection_ms(heartbeat_ms: u64, writes: bool) -> u64 {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        for last in [100, 110, 120] {
+            let set = transactions(1, if writes { last } else { 100 });
+            cluster.server("p").observation.executed = set.clone();
+            for name in ["r1", "r2"] {
+                cluster.server(name).hears = !writes;
+                let seen = &mut cluster.server(name).observation;
+                (seen.setup.tests_source, seen.channels[0].heartbeat_interval_ms) = (true, Some(heartbeat_ms));
+                seen.channels[0].received = set.clone();
+            }
+            if last == 120 {
+                cluster.fail("p", FailureKind::Silent);
+            }
+            probe_after(&mut cluster, 1000);
+        }
+        ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).hears = false);
+        let since = cluster.snapshot.at;
+        while !fails_over(&cluster) && cluster.snapshot.at.since_ms(since) < 5000 {
+            for server in tested(&cluster, &policy()) {
+                let test = SourceTest { source: Some(addr("p")), receiver: Receiver::Connecting, error: None };
+                cluster.server(server.host()).observation.setup.source_test = Some(test);
+            }
+            cluster.look();
+        }
+        cluster.snapshot.at.since_ms(since)
+    }
+
+    #[test]
+    fn heartbeat_of_one_second_is_awaited_only_if_the_primary_was_idle() {
+        let by_test = detection_ms(30_000, true);
+        assert!(by_test < 700, "{by_test} ms");
+        assert_eq!(detection_ms(1000, true), by_test);
+        assert!((1650..1800).contains(&detection_ms(1000, false)), "{} ms", detection_ms(1000, false));
     }
 
     #[test]

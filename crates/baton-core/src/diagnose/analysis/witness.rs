@@ -93,8 +93,7 @@ fn evaluate_channel(
         let heard_at = known.heard_at.unwrap_or(seen.at).max(cx.snapshot.watching_since).max(back.unwrap_or_default());
         // Measure up to the start of the probe, because a slow probe may show the state at that time.
         let by_heartbeats = running(cx, channel, seen.began().since_ms(heard_at), contact_since_failure);
-        // A heartbeat that is due soon is better evidence, because a test also fails if only new connections do.
-        let undecided = by_heartbeats.0 == Verdict::NoHeartbeats;
+        let undecided = matches!(by_heartbeats.0, Verdict::NoHeartbeats | Verdict::Waiting);
         let by_test = source_test::verdict(suspect, state, channel, &cx.policy.detection);
         return by_test.filter(|_| undecided).unwrap_or(by_heartbeats);
     }

@@ -301,3 +301,30 @@ fn an_address_that_never_answered_is_dropped_when_the_networks_exclude_it() {
     snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
     assert!(forgotten(&snapshot, &limited_to("10.0.0.0/8")).is_empty(), "the server may have confirmed writes");
 }
+
+/// `r1` and `r2` listen on two ports of the host `many`, and their first probes fail.
+#[test]
+fn listed_replicas_on_other_ports_add_no_server_at_the_default_port() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("p").observation.downstream = [2, 3].map(|number| below("many", None, Some(&uuid(number)))).into();
+    let (mut snapshot, mut policy) = (cluster.look(), policy());
+    let failure =
+        crate::model::observation::Failure { at: snapshot.at, kind: FailureKind::Silent, message: String::new() };
+    let mut silent = ServerState::default();
+    silent.apply(Err(failure));
+    let mut probed = Vec::new();
+    for (name, port) in [("r1", 3307), ("r2", 3308)] {
+        let listed = ServerAddr::new("many", port).unwrap();
+        probed.push((listed.clone(), snapshot.servers.remove(&addr(name)).unwrap()));
+        policy.servers.insert(listed, ServerFacts::default());
+    }
+    assert!(!found(&snapshot, &policy).contains(&addr("many")), "the replicas have just been listed");
+    snapshot.servers.extend(policy.servers.keys().map(|listed| (listed.clone(), silent.clone())));
+    assert_eq!(found(&snapshot, &policy), []);
+
+    // The spec may name the host differently, so that the address is added. It leaves once the replicas respond.
+    snapshot.servers.insert(addr("many"), silent);
+    assert_eq!(forgotten(&snapshot, &policy), []);
+    snapshot.servers.extend(probed);
+    assert_eq!(forgotten(&snapshot, &policy), [addr("many")]);
+}

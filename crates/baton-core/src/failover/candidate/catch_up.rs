@@ -40,8 +40,9 @@ pub(super) fn catch_up_candidate(
         Some(wanted) => able.into_iter().find(|addr| *addr == wanted)?,
         None => super::best(input, &able.collect::<Vec<_>>())?,
     };
-    let rule =
-        |addr: &ServerAddr| input.replicas.get(addr).map(|seen| (handicap(seen), rule_of(addr, seen, input.policy)));
+    let rule = |addr: &ServerAddr| {
+        input.replicas.get(addr).map(|seen| (handicap(input, seen).is_some(), rule_of(addr, seen, input.policy)))
+    };
     let other = complete.iter().copied().filter_map(rule).min();
     let patience_ms = match other {
         _ if input.wanted.is_some() => None,

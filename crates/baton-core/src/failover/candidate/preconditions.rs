@@ -3,11 +3,11 @@
 //! There are three grades. An [`exclusion`] rules a server out. A [`handicap`] makes an equally complete server
 //! preferable. An [`incompatibility`] keeps one replica from following one candidate.
 
-use super::{EMPTY, SelectionInput, errant::errant, facts_of, rule_of};
+use super::{EMPTY, SelectionInput, errant::errant, facts_of, login, rule_of};
 use crate::{
     model::{
         id::ServerAddr,
-        observation::{Channel, Facts, FilterKind, GtidMode, Login, Observation, Receiver, ThreadError},
+        observation::{Channel, Facts, FilterKind, GtidMode, Observation, Receiver, ThreadError},
         policy::{PromotionRule, RelayLog, Within},
         snapshot::contact::no_connection,
         version::Flavor,
@@ -19,6 +19,11 @@ use crate::{
 /// Exclusion reason for a server whose version is newer than that of most replicas.
 pub(crate) const NEWER_THAN_MOST: &str =
     "most other replicas run an older version and could not replicate from this server";
+
+/// Connections that a promotion may have to open on the new primary: one for the promotion lock, one for the epoch row.
+const PROMOTION_CONNECTIONS: usize = 2;
+/// Longest estimated time for its relay log with which a stopped applier is no handicap, in milliseconds.
+const STOPPED_BACKLOG_MS: u64 = 3000;
 
 /// Returns the exclusion reason for a server with `count` errant transactions.
 pub(crate) fn errant_reason(count: u64) -> String {
@@ -134,10 +139,10 @@ fn lagging(input: &SelectionInput<'_>, seen: &Observation) -> Option<String> {
     match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
         (Some(lag), _) => (lag >= max).then(|| format!("replication lag is at or above promotion.maxLag ({max} s)")),
         (None, Some(error)) => Some(format!("replication lag is unknown, and promotion.maxLag is set: {error}")),
-        // The lag query is not run while the primary is down, so a restarted operator has no lag sample.
-        (None, None) => (!drained(seen)).then(|| {
-            "replication lag is unknown, promotion.maxLag is set, and the relay log is not fully applied".to_owned()
-        }),
+        // An applied relay log proves nothing, because the receiver may have stopped long ago.
+        (None, None) => {
+            Some("replication lag is unknown, and promotion.maxLag is set: the lag query has not run yet".to_owned())
+        }
     }
 }
 
@@ -185,21 +190,42 @@ pub(super) fn too_new(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Obse
     }
 }
 
-/// Checks whether a replica stopped replicating for a reason of its own. Errors caused by a failing or fenced source do
-/// not count.
-pub(super) fn is_broken(seen: &Observation) -> bool {
-    // Too many connections, shutdown in progress, offline mode, and the retry messages that wrap them.
-    let of_source = |error: &ThreadError| no_connection(error) || matches!(error.code, 1040 | 1053 | 1927 | 3032);
-    let failed = |channel: &Channel| {
-        channel.receiver != Receiver::Running && channel.receiver_error.as_ref().is_some_and(|error| !of_source(error))
-    };
-    seen.channels.iter().any(|channel| !channel.applier_running || failed(channel))
+/// Checks whether a replica stopped replicating for a reason of its own.
+fn is_broken(seen: &Observation) -> bool {
+    seen.channels.iter().any(|channel| !channel.applier_running || receiver_failed(channel))
 }
 
-/// Checks whether promoting the server might block or fail (a lock or missing privileges), or its replication is broken
-/// or skips errors.
-pub(super) fn handicap(seen: &Observation) -> bool {
-    seen.setup.skips_errors || seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
+/// Checks whether a receiver has an error. Errors caused by a failing or fenced source do not count.
+fn receiver_failed(channel: &Channel) -> bool {
+    // Too many connections, shutdown in progress, offline mode, and the retry messages that wrap them.
+    let of_source = |error: &ThreadError| no_connection(error) || matches!(error.code, 1040 | 1053 | 1927 | 3032);
+    channel.receiver != Receiver::Running && channel.receiver_error.as_ref().is_some_and(|error| !of_source(error))
+}
+
+/// Checks whether an applier is stopped. The failover starts it, unless it has an error.
+pub(super) fn applier_stopped(seen: &Observation) -> bool {
+    seen.channels.iter().any(|channel| !channel.applier_running)
+}
+
+/// Checks whether one of the primary's `replicas` has free connections for its promotion and for all the others.
+pub(crate) fn has_room_for(seen: &Observation, replicas: usize) -> bool {
+    seen.has_free_connections(replicas.saturating_sub(1).saturating_add(PROMOTION_CONNECTIONS))
+}
+
+/// Returns why promoting the server might block or fail, or why its data may be wrong.
+pub(super) fn handicap(input: &SelectionInput<'_>, seen: &Observation) -> Option<&'static str> {
+    let failed = |it: &Channel| receiver_failed(it) || !it.applier_running && it.applier_error.is_some();
+    Some(match () {
+        () if seen.setup.skips_errors => "its applier skips errors",
+        () if seen.setup.lock.is_some() => "a lock would block its promotion",
+        () if !seen.lacks.is_empty() => "Baton's account lacks privileges on it",
+        () if seen.channels.iter().any(failed) => "its replication stopped with an error",
+        () if applier_stopped(seen) && seen.apply_ms() > STOPPED_BACKLOG_MS => {
+            "its applier is stopped and has a long backlog"
+        }
+        () if !has_room_for(seen, input.replicas.len()) => "it has too few free connections",
+        () => return None,
+    })
 }
 
 /// Returns why the configuration of the two servers keeps `replica` from replicating from `source`, and how to fix it.
@@ -252,23 +278,8 @@ pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<St
              cluster's Secret"
                 .to_owned()
         }
-        Some(channel) => return refused_account(channel, &source.setup.logins),
+        Some(channel) => return login::refused(channel, &source.setup.logins),
         None => return None,
     };
     Some(reason)
-}
-
-/// Returns why a channel could not log in to a new source. The channel switches to the Secret's account if the source
-/// accepts it, and otherwise keeps its own.
-fn refused_account(channel: &Channel, logins: &[Login]) -> Option<String> {
-    let secret = logins.iter().find(|login| login.from_secret);
-    let user = channel.setup.user.as_deref().filter(|_| secret.is_none_or(|login| login.refusal.is_some()))?;
-    let own = logins.iter().find(|login| !login.from_secret && login.user == user);
-    let tried = own.or(secret.filter(|login| user.is_empty() || login.user == user))?;
-    let refusal = tried.refusal.as_ref().filter(|_| tried.accepted_elsewhere)?;
-    let user = &tried.user;
-    Some(format!(
-        "the new primary rejects the replication account {user} ({refusal}); run CREATE USER and GRANT REPLICATION \
-         SLAVE for that account on the new primary"
-    ))
 }

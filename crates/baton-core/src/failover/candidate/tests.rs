@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::{
     model::{
-        observation::{BinlogFormat, SemiSyncSource, ThreadError},
+        observation::{BinlogFormat, Receiver, SemiSyncSource, ThreadError},
         policy::Within,
         version::Version,
     },
@@ -81,7 +81,7 @@ fn formats(cluster: &mut Cluster, formats: [BinlogFormat; 3]) {
 fn excluded_server_gets_a_reason_and_another_is_chosen() {
     use BinlogFormat::{Mixed, Row, Statement};
     use Within::{Region, Zone};
-    let cases: [(Change, &str); 12] = [
+    let cases: [(Change, &str); 13] = [
         (
             |c, p| place(c, p, Zone, ["a", "b", "a", "b"]),
             "the server is in a different zone than the primary, which promotion.within forbids",
@@ -110,8 +110,16 @@ fn excluded_server_gets_a_reason_and_another_is_chosen() {
             |c, p| {
                 p.promotion.max_lag_s = Some(30.0);
                 c.server("r1").observation.facts.lag_s = Some(30.0);
+                c.server("r2").observation.facts.lag_s = Some(29.0);
             },
             "replication lag is at or above promotion.maxLag (30 s)",
+        ),
+        (
+            |c, p| {
+                p.promotion.max_lag_s = Some(30.0);
+                c.server("r2").observation.facts.lag_s = Some(29.0);
+            },
+            "replication lag is unknown, and promotion.maxLag is set: the lag query has not run yet",
         ),
         (
             |c, _| versions(c, [(9, 7), (8, 4), (8, 4)]),
@@ -349,4 +357,35 @@ fn replica_that_finishes_first_is_chosen_unless_the_zone_costs_little() {
     assert_eq!(chosen_by_speed([4000, 5000], "a"), addr("r2"));
     assert_eq!(chosen_by_speed([4000, 5000], "b"), addr("r1"));
     assert_eq!(chosen_by_speed([1000, 5000], "b"), addr("r2"));
+}
+
+#[test]
+fn preferred_replica_with_stopped_replication_is_chosen_or_its_record_says_why_not() {
+    let cases: [(Change, &str, &str); 4] = [
+        (|_, _| {}, "r1", "left to apply"),
+        (
+            |c, _| ["r2", "r3"].into_iter().for_each(|name| c.server(name).observation.purged = transactions(1, 95)),
+            "r2",
+            "passed over because it lacks transactions and cannot fetch them from the most advanced replica",
+        ),
+        (|c, _| c.server("r1").observation.setup.skips_errors = true, "r2", "because its applier skips errors"),
+        (
+            |c, _| {
+                for name in REPLICAS {
+                    c.server(name).observation.channels[0].received = transactions(1, 9000);
+                }
+            },
+            "r2",
+            "because its applier is stopped and has a long backlog",
+        ),
+    ];
+    for (change, expected, why) in cases {
+        let (winner, reason) = chosen(|cluster, policy| {
+            let seen = &mut cluster.server("r1").observation;
+            (seen.executed, seen.channels[0].received) = (transactions(1, 90), transactions(1, 90));
+            (seen.channels[0].receiver, seen.channels[0].applier_running) = (Receiver::Stopped, false);
+            change(cluster, policy);
+        });
+        assert!(winner == Ok(addr(expected)) && reason.contains(why), "{winner:?}: {reason}");
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{context::Context, selection::Choice};
 use crate::{
     model::{durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, snapshot::Snapshot},
-    report::{reason::Reason, status::ConditionValue},
+    report::{reason::Reason, receiver_errors, status::ConditionValue},
     wording::counted,
 };
 
@@ -15,7 +15,9 @@ use crate::{
 pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<ConditionValue> {
     let cx = Context::of(snapshot, policy)?;
     let choice = cx.choice();
-    let not = |(reason, message): (&'static str, String)| ConditionValue::new(Some(false), reason, message);
+    let not = |(reason, message): (&'static str, String)| {
+        ConditionValue::new(Some(false), reason, message + &receiver_errors::suffix(snapshot, Some(cx.primary)))
+    };
     let violation = hopeless(&choice)
         .or_else(|| plugins(&cx, &choice.ackers))
         .or_else(|| settings(&cx))

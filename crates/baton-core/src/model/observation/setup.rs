@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Downstream, Filters, SourceTest};
+use super::{AccountEntry, AccountProblem, Downstream, Filters, SourceTest};
 use crate::model::time::Mono;
 
 /// Configuration of one server. The default describes a server with nothing unusual.
@@ -65,6 +65,15 @@ pub struct Setup {
     pub source_test: Option<SourceTest>,
     /// Whether Baton may defer, or has deferred, the syncing of the binary log.
     pub binlog_sync: BinlogSync,
+    /// `max_connections` minus `Threads_connected`, up to [`Self::FREE_CONNECTIONS_MAX`].
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub free_connections: Option<usize>,
+    /// The accounts with `REPLICATION SLAVE`. Read only if the server does not accept the Secret's replication account,
+    /// and Baton may read the grant tables.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<Vec<AccountEntry>>,
 }
 
 /// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (safety.md, "Failing over", 13).
@@ -80,6 +89,10 @@ pub enum BinlogSync {
 }
 
 impl Setup {
+    /// Highest number of free connections that is reported, so that probes of a server with plenty compare equal.
+    #[doc(hidden)]
+    pub const FREE_CONNECTIONS_MAX: usize = 32;
+
     /// The server's uptime at `now`, in seconds.
     pub fn uptime_s(&self, now: Mono) -> Option<u64> {
         self.uptime.map(|(seconds, at)| seconds.saturating_add(now.since_ms(at) / 1000))
@@ -112,6 +125,36 @@ pub struct Login {
     /// Whether another server accepted the replication account. Without that, a refusal may only mean that the account
     /// is limited to the replicas' hosts.
     pub accepted_elsewhere: bool,
+    /// The state of the account that caused the refusal. Unlike a denied login, it applies to the replicas too.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<AccountProblem>,
+    /// Whether the account requires TLS.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_tls: bool,
+}
+
+impl Login {
+    /// Returns whether the server would refuse a replica too, and not just a login from the operator's address.
+    pub(crate) fn refuses_replicas(&self) -> bool {
+        self.refusal.is_some() && (self.accepted_elsewhere || self.problem.is_some())
+    }
+
+    /// Returns the fix for the refusal.
+    pub(crate) fn remedy(&self) -> &'static str {
+        match self.problem {
+            Some(problem) => problem.remedy(),
+            None if self.accepted_elsewhere => {
+                "on the primary, run CREATE USER IF NOT EXISTS, ALTER USER with the password, and GRANT REPLICATION \
+                 SLAVE for the account"
+            }
+            None => {
+                "put a working replication-username and replication-password into the Secret, and let the account \
+                 connect from the operator's address"
+            }
+        }
+    }
 }
 
 /// Schema and name of a scheduled event.

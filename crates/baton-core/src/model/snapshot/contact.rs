@@ -28,6 +28,10 @@ pub struct SourceContact {
     pub lost_at: Option<Mono>,
     /// Time since which the receiver has been trying to connect. Kept if the receiver gives up.
     pub trying_since: Option<Mono>,
+    /// Whether the probe at `heard_at` showed new transactions and no new heartbeat. The source was then taking writes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub busy: bool,
 }
 
 impl SourceContact {
@@ -65,7 +69,8 @@ impl SourceContact {
     }
 
     fn next(self, (then, old): (Mono, &Channel), now: &Channel, at: Mono) -> Self {
-        let heard = Self { heard_at: Some(at), heard_after: Some(then), ..Self::default() };
+        let busy = now.heartbeats == old.heartbeats && !old.received.contains(&now.received);
+        let heard = Self { heard_at: Some(at), heard_after: Some(then), busy, ..Self::default() };
         let fresh = now.receiver_error.as_ref().filter(|error| old.receiver_error.as_ref() != Some(*error));
         let rejected_by_source = fresh.is_some_and(|error| !no_connection(error));
         if now.receiver == Receiver::Running {

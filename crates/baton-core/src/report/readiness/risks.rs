@@ -5,16 +5,19 @@ use std::collections::BTreeMap;
 
 use crate::{
     failover::candidate,
-    model::{durability::Durability, id::ServerAddr, observation::Observation, policy::Policy},
+    model::{
+        durability::Durability,
+        id::ServerAddr,
+        observation::{Channel, FailureKind, Observation},
+        policy::Policy,
+        snapshot::{Snapshot, contact::no_connection},
+    },
     report::reason::Reason,
 };
 
-/// The reasons that [`Plan::risk`] returns.
-pub(super) const REASONS: [Reason; 4] =
-    [Reason::Locked, Reason::MissingRights, Reason::ReplicaCannotFollow, Reason::Checking];
-
 /// The predicted failover: the old primary, the server that would be promoted, and the replicas.
 pub(super) struct Plan<'a> {
+    pub(super) snapshot: &'a Snapshot,
     pub(super) old: Option<(&'a ServerAddr, &'a Observation)>,
     pub(super) chosen: (&'a ServerAddr, &'a Observation),
     pub(super) replicas: &'a BTreeMap<ServerAddr, Observation>,
@@ -30,7 +33,10 @@ impl Plan<'_> {
             (Reason::Locked, Self::locked as fn(&Self) -> Option<String>),
             (Reason::MissingRights, Self::missing_rights),
             (Reason::ReplicaCannotFollow, Self::stranded),
+            (Reason::TooManyConnections, Self::full),
+            (Reason::NoNewConnections, Self::unconnectable),
             (Reason::Checking, Self::unchecked),
+            (Reason::LoginUnverified, Self::unverified_login),
         ];
         checks.into_iter().find_map(|(reason, check)| Some((reason, check(self)?)))
     }
@@ -71,6 +77,16 @@ impl Plan<'_> {
         ))
     }
 
+    /// The other replicas that a failover would repoint. They replicate, or were stopped without an error.
+    fn followers(&self) -> impl Iterator<Item = (&ServerAddr, &Observation)> {
+        let sound = |channel: &Channel| {
+            channel.applier_error.is_none() && channel.receiver_error.as_ref().is_none_or(no_connection)
+        };
+        self.others().filter(move |(addr, seen)| {
+            self.policy.exclusion_reason(addr).is_none() && !seen.total().is_empty() && seen.channels.iter().all(sound)
+        })
+    }
+
     /// Describes the first replica that works now but could not replicate from the new primary, if there is one.
     pub(super) fn stranded(&self) -> Option<String> {
         let (chosen, source) = self.chosen;
@@ -81,11 +97,66 @@ impl Plan<'_> {
                     "the replica runs version {own}, which is older than the new primary's {new}; upgrade the replica"
                 )
             });
-            let reason = candidate::incompatibility(seen, source).or(older)?;
-            candidate::works(self.policy, addr, seen)
-                .then(|| format!("{addr} could not replicate from {chosen} after a failover: {reason}"))
+            let reason = candidate::incompatibility(seen, source).or(older).or_else(|| self.purged(addr))?;
+            Some(format!("{addr} could not replicate from {chosen} after a failover: {reason}"))
         };
-        self.others().find_map(cannot_follow)
+        self.followers().find_map(cannot_follow)
+    }
+
+    /// Reports that a replica needs binary logs that the primary has and the chosen server has purged. This uses the
+    /// replica's last probe, because a slow receiver may not get those transactions before the primary dies.
+    fn purged(&self, addr: &ServerAddr) -> Option<String> {
+        let probed = self.snapshot.last(addr)?;
+        let already_lost = self.old.is_some_and(|(_, old)| candidate::lacks_logs(probed, old));
+        (candidate::lacks_logs(probed, self.chosen.1) && !already_lost).then(|| {
+            "the replica needs transactions that the new primary has purged from its binary logs; let the replica \
+             catch up, and keep binary logs longer"
+                .to_owned()
+        })
+    }
+
+    /// Returns a server that the failover cannot do without and that `fails`: the chosen one, or a semi-sync replica if
+    /// the others could not fence the primary or send the ACKs.
+    fn indispensable(&self, fails: impl Fn(&Observation) -> bool) -> Option<(&ServerAddr, &Observation)> {
+        if fails(self.chosen.1) {
+            return Some(self.chosen);
+        }
+        let (failing, fit): (Vec<_>, Vec<_>) = self.semi_sync_replicas().partition(|(_, seen)| fails(seen));
+        let acks = u32::try_from(fit.len()).is_ok_and(|fit| fit >= self.durability.wait_count);
+        let fences = self.durability.fenced_by(fit.iter().map(|(addr, _)| *addr).chain([self.chosen.0]));
+        failing.first().copied().filter(|_| !acks || !fences)
+    }
+
+    fn full(&self) -> Option<String> {
+        let (chosen, seen) = self.chosen;
+        let (addr, _) = match candidate::has_room_for(seen, self.replicas.len()) {
+            true => self.indispensable(|seen| !seen.has_free_connections(1))?,
+            false => self.chosen,
+        };
+        Some(format!(
+            "a failover would choose {chosen}, but {addr} has too few free connections for Baton and the replicas; \
+             raise max_connections, or close unneeded connections"
+        ))
+    }
+
+    fn unconnectable(&self) -> Option<String> {
+        let (addr, seen) =
+            self.indispensable(|seen| seen.refuses_new.as_ref().is_some_and(|it| it.kind != FailureKind::Saturated))?;
+        let failure = seen.refuses_new.as_ref()?;
+        Some(format!(
+            "a failover would choose {}, but Baton cannot open a new connection to {addr}: {}; {}",
+            self.chosen.0,
+            failure.shown(),
+            failure.kind.hint()
+        ))
+    }
+
+    fn unverified_login(&self) -> Option<String> {
+        let (chosen, source) = self.chosen;
+        self.followers().chain(self.semi_sync_replicas()).find_map(|(addr, seen)| {
+            let doubt = candidate::unverified_login(seen.channels.first()?, source, self.old.map(|(_, old)| old))?;
+            Some(format!("Baton cannot verify that {addr} could log in to {chosen} after a failover: {doubt}"))
+        })
     }
 
     fn unchecked(&self) -> Option<String> {

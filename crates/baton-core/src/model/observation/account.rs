@@ -1,0 +1,67 @@
+//! The state of a replication account on one server.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A state of an existing account that keeps every client from replicating with it, whatever its password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountProblem {
+    /// The password has expired.
+    Expired,
+    /// The account is locked, by `ACCOUNT LOCK` or after failed logins.
+    Locked,
+    /// The account lacks `REPLICATION SLAVE`.
+    NoPrivilege,
+}
+
+impl AccountProblem {
+    /// Returns the problem that a MySQL or MariaDB error number reports, if any.
+    #[must_use]
+    pub fn of_error(code: u32) -> Option<Self> {
+        match code {
+            1820 | 1862 => Some(Self::Expired),
+            3118 | 3955 | 4150 | 4151 => Some(Self::Locked),
+            _ => None,
+        }
+    }
+
+    /// Returns the fix. It runs on the primary, because it would be an errant transaction on a replica.
+    pub(crate) fn remedy(self) -> &'static str {
+        match self {
+            Self::Expired => {
+                "on the primary, run ALTER USER for the account with IDENTIFIED BY its password and PASSWORD EXPIRE \
+                 NEVER"
+            }
+            Self::Locked => "on the primary, run ALTER USER for the account with ACCOUNT UNLOCK",
+            Self::NoPrivilege => "on the primary, run GRANT REPLICATION SLAVE ON *.* for the account",
+        }
+    }
+}
+
+impl fmt::Display for AccountProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Expired => "the password has expired",
+            Self::Locked => "the account is locked",
+            Self::NoPrivilege => "the account lacks the REPLICATION SLAVE privilege",
+        })
+    }
+}
+
+/// An account with `REPLICATION SLAVE`, as the server's grant tables show it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct AccountEntry {
+    /// The user name.
+    pub user: String,
+    /// Checksum of the account's host, plugin and password hash. Recordings omit it, because it would help to guess the
+    /// password.
+    #[serde(skip)]
+    pub checksum: u16,
+    /// The state that makes the account unusable, if any.
+    pub problem: Option<AccountProblem>,
+    /// Whether the account requires TLS.
+    pub requires_tls: bool,
+    /// Whether a replica has been connected with this user name since before the password was last changed.
+    pub changed_since_login: bool,
+}
