@@ -9,6 +9,7 @@ mod list;
 mod metadata;
 mod optional;
 mod parse;
+mod shape;
 
 use std::{borrow::Cow, fmt::Debug};
 
@@ -18,11 +19,13 @@ use kube::{
     core::{DynamicResourceScope, ObjectMeta},
     runtime::watcher::{self, Event},
 };
-use serde::{Deserialize, Deserializer, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
+use self::shape::Shape;
 pub(crate) use self::{
-    list::{list_as, list_selected},
+    list::{list, list_as, list_selected},
     metadata::{excess, lacks_finalizers},
+    parse::{lean_metadata, lean_spec},
 };
 use super::mirror;
 
@@ -33,24 +36,37 @@ const PAGE: u32 = 10;
 pub(crate) trait Trim: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static {
     /// Objects per page of a list.
     const PAGE: u32 = PAGE;
+    /// The parts of the JSON that are parsed.
+    const SHAPE: Shape = shape::OBJECT;
 
     /// Drops what the operator does not read, and what exceeds a limit.
     fn trim(&mut self);
 }
 
+/// An object that is parsed without the JSON trees that its schema does not bound: see [`shape`]. With `TRIM`, it is also
+/// trimmed. Like a trimmed object, it must not be written back, except to its status subresource.
+#[derive(Debug, Clone, Serialize)]
+#[serde(transparent)]
+pub(crate) struct Lean<K, const TRIM: bool = false>(pub(crate) K);
+
 /// An object that is trimmed while its page is parsed, so that only one object of the page is complete at a time.
-#[derive(Debug, Clone)]
-struct Trimmed<K>(K);
+pub(crate) type Trimmed<K> = Lean<K, true>;
+
+impl<'de, K: DeserializeOwned> Deserialize<'de> for Lean<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        parse::object(shape::OBJECT, deserializer).map(Self)
+    }
+}
 
 impl<'de, K: Trim> Deserialize<'de> for Trimmed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut object: K = parse::parse(deserializer)?;
+        let mut object: K = parse::object(K::SHAPE, deserializer)?;
         object.trim();
         Ok(Self(object))
     }
 }
 
-impl<K: Trim> Resource for Trimmed<K> {
+impl<K: Resource<DynamicType = ()>, const TRIM: bool> Resource for Lean<K, TRIM> {
     type DynamicType = ();
     type Scope = DynamicResourceScope;
 
@@ -83,7 +99,8 @@ impl<K: Trim> Resource for Trimmed<K> {
     }
 }
 
-fn trimming<K: Trim>(api: Api<K>) -> Api<Trimmed<K>> {
+/// Returns an API for the same objects whose responses are parsed as [`Lean`] or [`Trimmed`].
+pub(crate) fn lean<K: Resource<DynamicType = ()>, const TRIM: bool>(api: Api<K>) -> Api<Lean<K, TRIM>> {
     match api.namespace().map(str::to_owned) {
         Some(namespace) => Api::namespaced_with(api.into_client(), &namespace, &()),
         None => Api::all_with(api.into_client(), &()),
@@ -99,12 +116,7 @@ pub(crate) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<
         Event::Apply(object) => Event::Apply(object.0),
         Event::Delete(object) => Event::Delete(object.0),
     };
-    mirror::watch(trimming(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
-}
-
-/// Lists all objects, trimmed. The caller sets the deadline.
-pub(crate) async fn list<K: Trim>(api: &Api<K>) -> kube::Result<Vec<K>> {
-    list_as(&trimming(api.clone()), |object| object.0).await
+    mirror::watch(lean::<K, true>(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
 }
 
 #[cfg(test)]

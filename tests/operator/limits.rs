@@ -162,3 +162,27 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     let clusters = format!("/apis/mysql.baton.dev/v1alpha1/namespaces/{namespace}/mysqlclusters");
     run("kubectl", &["delete", "--raw", &clusters]).unwrap();
 }
+
+#[tokio::test]
+async fn fields_without_a_schema_cost_little_more_than_their_text() {
+    let _shared = API_SERVER.read().await;
+    let fixture = Fixture::unsupervised("trees", &["--instance-image=baton"]).await;
+    // 210 KB as text, and 20 MB as a tree.
+    let config = json!({ "a": vec![json!({ "": 0 }); 30_000] });
+    let spec = json!({ "instances": { "image": "mysql:8.4", "storage": { "size": "1Gi" }, "config": config } });
+    let fleet = json!({ "source": { "seeds": [] }, "template": spec });
+    for index in 0..10 {
+        for (kind, spec, reason) in [("MysqlCluster", &spec, "InvalidConfig"), ("MysqlFleet", &fleet, "InStep")] {
+            let name = format!("tree-{index}");
+            let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
+            fixture.kubernetes.apply(kind, object).await.unwrap();
+            let reported = |object: &DynamicObject| object.data["status"].to_string().contains(reason);
+            fixture.kubernetes.wait(kind, &name, reason, SETTLED, reported).await.unwrap();
+        }
+    }
+    assert_under_limit(&fixture, "with 20 trees");
+    for kind in ["mysqlclusters", "mysqlfleets"] {
+        let all = format!("/apis/mysql.baton.dev/v1alpha1/namespaces/{}/{kind}", fixture.namespace());
+        run("kubectl", &["delete", "--raw", &all]).unwrap();
+    }
+}

@@ -6,11 +6,15 @@ use std::{
 };
 
 use kube::{
-    Api, Client, ResourceExt,
+    Api, Client, Resource, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, Preconditions},
-    core::{ApiResource, DynamicObject},
+    core::ObjectMeta,
 };
-use serde_json::{Map, Value, json};
+use serde::Deserialize;
+use serde_json::{
+    Map, Value, json,
+    value::{RawValue, to_raw_value},
+};
 
 use crate::{
     api::{GROUP, LABEL_FLEET, MysqlCluster, VERSION},
@@ -44,10 +48,28 @@ pub struct Member {
     read: (Option<String>, Option<String>),
 }
 
+/// The fields of a `MysqlCluster` that a fleet reads.
+#[derive(Debug, Clone, Deserialize, Resource)]
+#[resource(inherit = MysqlCluster)]
+struct Summary {
+    #[serde(deserialize_with = "cache::lean_metadata")]
+    metadata: ObjectMeta,
+    #[serde(default)]
+    status: Value,
+}
+
+/// The manifest of one cluster, as text.
+pub(super) struct Manifest {
+    /// `None` if the cluster already has this manifest.
+    text: Option<Box<RawValue>>,
+    /// Hash of the manifest without its UID.
+    hash: u64,
+}
+
 /// API access to the `MysqlCluster` objects of one fleet.
 #[derive(Debug)]
 pub struct Members {
-    api: Api<DynamicObject>,
+    api: Api<Summary>,
     fleet: String,
     /// For each cluster, the hash of the last applied manifest and the resulting generation. Storing the manifests
     /// would duplicate the template for every cluster.
@@ -59,8 +81,7 @@ impl Members {
     /// Creates the client for the fleet `key`.
     #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
-        let kind = ApiResource::erase::<MysqlCluster>(&());
-        let api = Api::namespaced_with(client.clone(), &key.namespace, &kind);
+        let api = Api::namespaced(client.clone(), &key.namespace);
         Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }
     }
 
@@ -69,12 +90,12 @@ impl Members {
     /// # Errors
     /// [`CallError`].
     pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
-        let member = |object: DynamicObject| (object.name_any(), self.member(&object));
+        let member = |object: Summary| (object.name_any(), self.member(&object));
         Ok(within(LIST, "list the MysqlClusters", cache::list_as(&self.api, member)).await?.into_iter().collect())
     }
 
-    fn member(&self, object: &DynamicObject) -> Member {
-        let conditions = object.data.pointer("/status/conditions").and_then(Value::as_array);
+    fn member(&self, object: &Summary) -> Member {
+        let conditions = object.status["conditions"].as_array();
         let is_true = |kind: &str| {
             let mut conditions = conditions.into_iter().flatten();
             conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
@@ -100,26 +121,49 @@ impl Members {
         template: &Map<String, Value>,
         existing: Option<&Member>,
     ) -> Result<bool, CallError> {
+        let manifest = self.manifest(name, listed, template.clone(), existing);
+        self.send(name, manifest, existing).await
+    }
+
+    /// Builds the manifest for [`Members::send`].
+    pub(super) fn manifest(
+        &self,
+        name: &str,
+        listed: &Listed,
+        template: Map<String, Value>,
+        existing: Option<&Member>,
+    ) -> Manifest {
         let mut manifest = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"),
             "kind": "MysqlCluster",
             "metadata": { "name": name, "labels": { LABEL_FLEET: self.fleet } },
-            "spec": spec(listed, template),
         });
-        let generation = existing.and_then(|existing| existing.generation);
-        let sent = self.hasher.hash_one(&manifest);
-        if existing.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
-            return Ok(false);
+        manifest["spec"] = spec(listed, template);
+        let hash = self.hasher.hash_one(&manifest);
+        if existing.is_some_and(|existing| self.applied.get(name) == Some(&(hash, existing.generation))) {
+            return Manifest { text: None, hash };
         }
+        if let Some(uid) = existing.and_then(|existing| existing.read.0.as_ref()) {
+            manifest["metadata"]["uid"] = json!(uid);
+        }
+        // Serializing a `Value` cannot fail.
+        Manifest { text: Some(to_raw_value(&manifest).unwrap_or_default()), hash }
+    }
+
+    /// The second half of [`Members::apply`], which holds only the text of the manifest while it waits.
+    pub(super) async fn send(
+        &mut self,
+        name: &str,
+        manifest: Manifest,
+        existing: Option<&Member>,
+    ) -> Result<bool, CallError> {
+        let Some(text) = manifest.text else { return Ok(false) };
         // Force only for an object that was listed. If a user has created one since, the apply must not overwrite its
         // fields.
         let mut params = PatchParams::apply(MANAGER);
         params.force = existing.is_some();
-        if let Some(uid) = existing.and_then(|existing| existing.read.0.as_ref()) {
-            manifest["metadata"]["uid"] = json!(uid);
-        }
-        let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(&manifest))).await?;
-        self.applied.insert(name.to_owned(), (sent, applied.metadata.generation));
+        let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(text))).await?;
+        self.applied.insert(name.to_owned(), (manifest.hash, applied.metadata.generation));
         Ok(true)
     }
 
@@ -156,14 +200,13 @@ pub(crate) fn yaml_boolean_problem(template: &Map<String, Value>) -> Option<&'st
     canary.is_boolean().then_some(problem)
 }
 
-fn spec(listed: &Listed, template: &Map<String, Value>) -> Value {
+fn spec(listed: &Listed, mut spec: Map<String, Value>) -> Value {
     let server = |seed: &Seed| {
         let more = [("zone", &seed.zone), ("region", &seed.region), ("promotion", &seed.promotion)];
         let more = more.into_iter().filter_map(|(name, value)| Some((name.to_owned(), json!(value.as_ref()?))));
         let place = [("host", json!(seed.addr.host())), ("port", json!(seed.addr.port()))];
         Value::Object(place.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(more).collect())
     };
-    let mut spec = template.clone();
     spec.insert("clusterName".to_owned(), json!(listed.name));
     spec.insert("servers".to_owned(), listed.servers.iter().map(server).collect());
     if let Some(domain) = &listed.domain {

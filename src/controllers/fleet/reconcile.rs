@@ -97,8 +97,11 @@ impl FleetController {
                     "this operator replica lost leadership; the next leader applies the remaining clusters".to_owned(),
                 );
                 break;
-            } else if let Err(error) = self.members.apply(name, listed, fleet.template(), member).await {
-                problems.push(format!("MysqlCluster {name}: {error}"));
+            } else {
+                let manifest = self.members.manifest(name, listed, fleet.parse_template(), member);
+                if let Err(error) = self.members.send(name, manifest, member).await {
+                    problems.push(format!("MysqlCluster {name}: {error}"));
+                }
             }
         }
         problems
@@ -160,12 +163,13 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
     if let Some(excess) = fleet.excess() {
         return Err(excess.to_owned());
     }
-    if let Some(field) = inventory_field_in(fleet.template()) {
+    let template = fleet.parse_template();
+    if let Some(field) = inventory_field_in(&template) {
         return Err(format!(
             "template.{field} must not be set, because the inventory determines it; remove it from spec.template"
         ));
     }
-    yaml_boolean_problem(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
+    yaml_boolean_problem(&template).map_or(Ok(()), |problem| Err(problem.to_owned()))
 }
 
 fn failure(reason: &'static str, problem: String) -> SyncResult {

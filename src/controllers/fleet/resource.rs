@@ -4,7 +4,7 @@
 #[doc(hidden)]
 pub use crate::controllers::fleet::members;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 use futures::{
     StreamExt,
@@ -119,9 +119,18 @@ impl std::fmt::Debug for Source {
 }
 
 /// A `MysqlFleet` object.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Fleet {
+    /// The trimmed object, in which each field of the template is a string of JSON.
     object: MysqlFleet,
+    /// The result of [`Fleet::template`], once it has been called.
+    template: OnceLock<Map<String, Value>>,
+}
+
+impl PartialEq for Fleet {
+    fn eq(&self, other: &Self) -> bool {
+        self.object == other.object
+    }
 }
 
 impl Fleet {
@@ -131,7 +140,7 @@ impl Fleet {
             let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
             tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
         });
-        object.ok().map(|object| Self { object })
+        object.ok().map(|object| Self { object, template: OnceLock::new() })
     }
 
     /// Returns the namespace and name.
@@ -173,7 +182,14 @@ impl Fleet {
     /// Returns `spec.template`, the spec fields that all clusters of the fleet share.
     #[must_use]
     pub fn template(&self) -> &Map<String, Value> {
-        &self.object.spec.template
+        self.template.get_or_init(|| self.parse_template())
+    }
+
+    /// Like [`Fleet::template`], but does not keep the result. It can take a hundred times the memory of its text, so it
+    /// must not be held while a task waits.
+    pub(crate) fn parse_template(&self) -> Map<String, Value> {
+        let fields = self.object.spec.template.iter();
+        fields.filter_map(|(name, text)| Some((name.clone(), serde_json::from_str(text.as_str()?).ok()?))).collect()
     }
 
     /// Returns a message that names the size limit that the template exceeds, if any. [`Fleet::template`] is empty in
@@ -339,15 +355,18 @@ impl Fleets {
     /// # Errors
     /// [`CallError`].
     pub async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
-        let (api, name) =
-            (Api::<MysqlFleet>::namespaced(self.client.clone(), &fleet.key().namespace), &fleet.key().name);
+        let api: Api<cache::Trimmed<MysqlFleet>> =
+            cache::lean(Api::namespaced(self.client.clone(), &fleet.key().namespace));
+        let name = &fleet.key().name;
         let mut object = call("read the MysqlFleet", api.get(name)).await?;
-        let before = object.status.take().unwrap_or_default();
+        let before = object.0.status.take().unwrap_or_default();
         let status = status(found, &before, fleet.object.metadata.generation);
         if status == before {
             return Ok(());
         }
-        object.status = Some(status);
+        object.0.status = Some(status);
+        // Trimming can add an annotation and a finalizer whose names are invalid.
+        (object.0.metadata.annotations, object.0.metadata.finalizers) = (None, None);
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         call("write the status of the MysqlFleet", api.replace_status(name, &params, &object)).await.map(drop)
     }

@@ -30,7 +30,10 @@ use crate::{
         },
         model::id::ClusterKey,
     },
-    k8s::deadline::call,
+    k8s::{
+        cache::{Lean, lean},
+        deadline::call,
+    },
     telemetry::event::{
         Event,
         instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved},
@@ -113,8 +116,9 @@ impl InstanceController {
     }
 
     async fn try_reconcile(&mut self) -> Result<Duration, Failure> {
-        let api: Api<MysqlCluster> = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
-        let object = call("read the MysqlCluster", api.get_opt(&self.key.name)).await?;
+        let api: Api<Lean<MysqlCluster>> =
+            lean(Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace));
+        let object = call("read the MysqlCluster", api.get_opt(&self.key.name)).await?.map(|object| object.0);
         let Some(object) = object.filter(|object| object.metadata.deletion_timestamp.is_none()) else {
             return Ok(IDLE);
         };

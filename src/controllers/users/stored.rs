@@ -15,6 +15,7 @@ use crate::{
         mysql_user::{FINALIZER_DROP, Origin},
     },
     k8s::{
+        cache::{Lean, lean},
         conditions::{self, DesiredCondition},
         deadline::{CallError, call},
     },
@@ -24,15 +25,15 @@ use crate::{
 pub(super) struct Stored<K> {
     pub(super) object: K,
     pub(super) client: Client,
-    api: Api<K>,
+    api: Api<Lean<K>>,
 }
 
 impl<K: Managed> Stored<K> {
     /// Reads the object. The cached one is trimmed, and may lack the latest `status.origin`.
     pub(super) async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Self>, CallError> {
-        let api = Api::<K>::namespaced(client.clone(), namespace);
+        let api: Api<Lean<K>> = lean(Api::namespaced(client.clone(), namespace));
         let object = call("read the object", api.get_opt(name)).await?;
-        Ok(object.map(|object| Self { object, client: client.clone(), api }))
+        Ok(object.map(|object| Self { object: object.0, client: client.clone(), api }))
     }
 
     pub(super) fn has_finalizer(&self) -> bool {
@@ -48,7 +49,7 @@ impl<K: Managed> Stored<K> {
         let patch =
             json!({ "metadata": { "resourceVersion": self.object.resource_version(), "finalizers": finalizers } });
         let name = self.object.name_any();
-        self.object = call("update the finalizers", self.api.patch(&name, &params(), &Patch::Merge(patch))).await?;
+        self.object = call("update the finalizers", self.api.patch(&name, &params(), &Patch::Merge(patch))).await?.0;
         Ok(())
     }
 
@@ -91,7 +92,7 @@ impl<K: Managed> Stored<K> {
         }
         let patch = json!({ "metadata": { "resourceVersion": self.object.resource_version() }, "status": fields });
         let name = self.object.name_any();
-        self.object = call("write the status", self.api.patch_status(&name, &params(), &Patch::Merge(patch))).await?;
+        self.object = call("write the status", self.api.patch_status(&name, &params(), &Patch::Merge(patch))).await?.0;
         Ok(true)
     }
 }

@@ -1,6 +1,6 @@
 //! The fields that the operator keeps of each kind, and the size limits that a schema cannot express.
 
-use std::io;
+use std::{collections::BTreeMap, io};
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodSpec, PodStatus};
 use kube::{
@@ -8,8 +8,12 @@ use kube::{
     core::{DeserializeGuard, ObjectMeta, PartialObjectMeta, error_boundary::InvalidObject},
 };
 use serde::Serialize;
+use serde_json::value::RawValue;
 
-use super::{Trim, metadata};
+use super::{
+    Trim, metadata,
+    shape::{self, Shape},
+};
 use crate::api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover};
 
 /// Maximum size of the spec of a `MysqlCluster`, and of the template of a `MysqlFleet`, in bytes of JSON.
@@ -84,10 +88,16 @@ impl Trim for DeserializeGuard<MysqlOperation> {
     }
 }
 
+/// Each field of the template is kept as a string of JSON.
 impl Trim for MysqlFleet {
+    const SHAPE: Shape = shape::FLEET;
+
     fn trim(&mut self) {
         metadata::trim(&mut self.metadata);
-        if let Some(error) = oversize("spec.template", &self.spec.template, SPEC_MAX) {
+        let fields = self.spec.template.iter();
+        let template: BTreeMap<_, &RawValue> =
+            fields.filter_map(|(name, text)| Some((name, serde_json::from_str(text.as_str()?).ok()?))).collect();
+        if let Some(error) = oversize("spec.template", &template, SPEC_MAX) {
             self.spec.template.clear();
             metadata::set_excess(&mut self.metadata, error);
         }
@@ -95,6 +105,8 @@ impl Trim for MysqlFleet {
 }
 
 impl Trim for DeserializeGuard<MysqlFleet> {
+    const SHAPE: Shape = shape::FLEET;
+
     fn trim(&mut self) {
         match &mut self.0 {
             Ok(fleet) => fleet.trim(),

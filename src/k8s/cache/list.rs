@@ -8,13 +8,19 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
+use super::{Lean, Trim, Trimmed};
+
 /// Objects per page while they are of ordinary size.
 const OBJECTS_MAX: u32 = 500;
 /// Maximum size of a page in bytes. It exceeds the size of any single object that the API server stores.
 const BYTES_MAX: u64 = 4 << 20;
 
-/// Lists all objects, and keeps only what `keep` returns for each. An oversized page is requested again with fewer objects.
-/// The caller sets the deadline.
+/// Lists all objects, trimmed. The caller sets the deadline.
+pub(crate) async fn list<K: Trim>(api: &Api<K>) -> kube::Result<Vec<K>> {
+    pages(api, "", |object: Trimmed<K>| object.0).await
+}
+
+/// Lists all objects as [`Lean`], and keeps only what `keep` returns for each. The caller sets the deadline.
 pub(crate) async fn list_as<K: Resource + Clone + DeserializeOwned, T>(
     api: &Api<K>,
     keep: impl Fn(K) -> T,
@@ -28,6 +34,15 @@ pub(crate) async fn list_selected<K: Resource + Clone + DeserializeOwned, T>(
     selector: &str,
     keep: impl Fn(K) -> T,
 ) -> kube::Result<Vec<T>> {
+    pages(api, selector, |object: Lean<K>| keep(object.0)).await
+}
+
+/// Reads all pages, and parses each object as `P`. An oversized page is requested again with fewer objects.
+async fn pages<K: Resource + Clone, P: Clone + DeserializeOwned, T>(
+    api: &Api<K>,
+    selector: &str,
+    keep: impl Fn(P) -> T,
+) -> kube::Result<Vec<T>> {
     let label_selector = Some(selector.to_owned()).filter(|selector| !selector.is_empty());
     let (mut objects, mut token, mut kept) = (OBJECTS_MAX, None, Vec::new());
     loop {
@@ -37,7 +52,7 @@ pub(crate) async fn list_selected<K: Resource + Clone + DeserializeOwned, T>(
             label_selector: label_selector.clone(),
             ..ListParams::default()
         };
-        let Some(page) = page(api, &params, if objects > 1 { BYTES_MAX } else { u64::MAX }).await? else {
+        let Some(page) = page::<K, P>(api, &params, if objects > 1 { BYTES_MAX } else { u64::MAX }).await? else {
             objects = objects.div_ceil(8);
             continue;
         };
@@ -51,11 +66,11 @@ pub(crate) async fn list_selected<K: Resource + Clone + DeserializeOwned, T>(
 }
 
 /// Reads one page, or returns `None` as soon as it reaches `bytes_max`.
-async fn page<K: Resource + Clone + DeserializeOwned>(
+async fn page<K: Resource + Clone, P: Clone + DeserializeOwned>(
     api: &Api<K>,
     params: &ListParams,
     bytes_max: u64,
-) -> kube::Result<Option<ObjectList<K>>> {
+) -> kube::Result<Option<ObjectList<P>>> {
     let request = Request::new(api.resource_url()).list(params).map_err(kube::Error::BuildRequest)?;
     let stream = api.clone().into_client().request_stream(request).await?;
     let mut body = Vec::new();

@@ -4,90 +4,44 @@
 //! The API server accepts `metadata.managedFields` that break both: more than 128 levels of nesting, or a time that is out
 //! of range.
 
-use std::fmt;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::core::ObjectMeta;
 use serde::{
     Deserialize, Deserializer,
-    de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor},
+    de::{DeserializeOwned, Error},
 };
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-/// Levels of nesting that are kept. No field that the operator reads is nearly as deep.
-const DEPTH_MAX: usize = 64;
+use super::shape::{self, Shape};
 
-/// Parses an object. Values nested deeper than [`DEPTH_MAX`] and invalid times in `managedFields` become null.
-pub(super) fn parse<'de, K: DeserializeOwned, D: Deserializer<'de>>(deserializer: D) -> Result<K, D::Error> {
-    let mut object = Shallow(DEPTH_MAX).deserialize(deserializer)?;
-    let managers = object.pointer_mut("/metadata/managedFields").and_then(Value::as_array_mut);
+/// Parses the parts of an object that `shape` keeps.
+pub(super) fn object<'de, K: DeserializeOwned, D: Deserializer<'de>>(
+    shape: Shape,
+    deserializer: D,
+) -> Result<K, D::Error> {
+    let mut object = shape.read(deserializer)?;
+    object.get_mut("metadata").into_iter().for_each(clear_invalid_times);
+    K::deserialize(object).map_err(D::Error::custom)
+}
+
+/// Parses `metadata` as in a [`super::Lean`] object, for `#[serde(deserialize_with)]`.
+pub(crate) fn lean_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    let mut metadata = shape::METADATA.read(deserializer)?;
+    clear_invalid_times(&mut metadata);
+    ObjectMeta::deserialize(metadata).map_err(D::Error::custom)
+}
+
+/// Parses `spec` as in a [`super::Lean`] object, for `#[serde(deserialize_with)]`.
+pub(crate) fn lean_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+    shape::SPEC.read(deserializer)
+}
+
+fn clear_invalid_times(metadata: &mut Value) {
+    let managers = metadata.get_mut("managedFields").and_then(Value::as_array_mut);
     for time in managers.into_iter().flatten().filter_map(|manager| manager.get_mut("time")) {
         if Time::deserialize(&*time).is_err() {
             *time = Value::Null;
         }
-    }
-    K::deserialize(object).map_err(D::Error::custom)
-}
-
-/// Reads a JSON value down to this many levels. The parser skips the rest without recursion.
-#[derive(Clone, Copy)]
-struct Shallow(usize);
-
-impl<'de> DeserializeSeed<'de> for Shallow {
-    type Value = Value;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        match self.0.checked_sub(1) {
-            Some(below) => deserializer.deserialize_any(Self(below)),
-            None => IgnoredAny::deserialize(deserializer).map(|_| Value::Null),
-        }
-    }
-}
-
-impl<'de> Visitor<'de> for Shallow {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = seq.next_element_seed(self)? {
-            items.push(item);
-        }
-        Ok(Value::Array(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let mut fields = Map::new();
-        while let Some(name) = map.next_key::<String>()? {
-            fields.insert(name, map.next_value_seed(self)?);
-        }
-        Ok(Value::Object(fields))
     }
 }
 
@@ -117,7 +71,7 @@ mod tests {
             let text = format!(r#"{{"apiVersion":"v1","items":[{bad},{good}],"kind":"List","metadata":{{}}}}"#);
             assert!(serde_json::from_str::<ObjectList<Guard>>(&text).is_err());
             let list: ObjectList<Trimmed<Guard>> = serde_json::from_str(&text).unwrap();
-            let read: Vec<_> = list.items.iter().map(|Trimmed(item)| (item.name_any(), item.0.is_ok())).collect();
+            let read: Vec<_> = list.items.iter().map(|item| (item.name_any(), item.0.0.is_ok())).collect();
             assert_eq!(read, [("bad".to_owned(), true), ("good".to_owned(), true)]);
             for event in
                 [format!(r#"{{"type":"ADDED","object":{bad}}}"#), format!(r#"{{"object":{good},"type":"ADDED"}}"#)]

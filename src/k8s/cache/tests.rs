@@ -9,7 +9,7 @@ use crate::{
     api::{FINALIZER_RECOVERY, MysqlCluster, MysqlFailover, MysqlFleet, MysqlRegistration},
     controllers::{
         cluster::dereference::{Places, servers_of},
-        failover::records::finalizer,
+        failover::records::{finalizer, stored::StoredCluster},
     },
     k8s::deadline::CALL,
     testing::api_server::ApiServer,
@@ -93,6 +93,50 @@ fn an_oversized_fleet_template_is_dropped_and_reported() {
     let fleet: MysqlFleet = trimmed(object("MysqlFleet", json!({}), &spec));
     assert!(fleet.spec.template.is_empty());
     assert!(excess(&fleet.metadata).unwrap().ends_with("the limit is 262144 bytes"));
+}
+
+/// Returns the number of values in a JSON tree.
+fn nodes(value: &Value) -> usize {
+    let items = value.as_array().into_iter().flatten();
+    1 + items.chain(value.as_object().into_iter().flat_map(Map::values)).map(nodes).sum::<usize>()
+}
+
+/// Collects the paths of the fields that have no schema.
+fn untyped(schema: &Value, path: &str, found: &mut Vec<String>) {
+    // With `not`, the schema refuses objects and arrays.
+    if schema["x-kubernetes-preserve-unknown-fields"] == true && schema["not"].is_null() {
+        found.push(path.to_owned());
+    }
+    let fields = schema["properties"].as_object().into_iter().flatten().map(|(name, field)| (name.as_str(), field));
+    let members = ["items", "additionalProperties"].into_iter().filter_map(|key| Some(("*", schema.get(key)?)));
+    fields.chain(members).for_each(|(name, field)| untyped(field, &format!("{path}.{name}"), found));
+}
+
+#[test]
+fn no_field_without_a_schema_is_kept_as_a_tree() {
+    let mut found = Vec::new();
+    for crd in crate::api::crds::definitions().unwrap() {
+        untyped(&json!(crd.spec.versions[0].schema)["openAPIV3Schema"], &crd.spec.names.kind, &mut found);
+    }
+    assert_eq!(found, ["MysqlCluster.spec.instances.config.*", "MysqlFleet.spec.template"], "add the field to `shape`");
+
+    let (tree, owned) = (json!(vec![json!({ "": 0 }); 5000]), json!({ "f:a": many("f:", &json!({ "f:b": {} })) }));
+    let fields = json!({ "f:spec": owned, "f:status": owned, "f:metadata": { "f:annotations": owned, "f:labels": owned } });
+    let metadata = json!({ "managedFields": [{ "manager": "a", "fieldsV1": fields }] });
+    let config = json!({ "a": tree, "b": { "c": tree }, "d": 1 });
+    let spec = json!({ "instances": { "image": "i", "storage": { "size": "1Gi" }, "config": config } });
+    let cluster = object("MysqlCluster", metadata.clone(), &spec);
+    let cached = trimmed::<DeserializeGuard<MysqlCluster>>(cluster.clone()).0.unwrap();
+    assert_eq!(json!(cached.spec.instances)["config"], json!({ "a": [], "b": {}, "d": 1 }));
+    let fleet = object("MysqlFleet", metadata, &json!({ "source": { "seeds": [] }, "template": spec }));
+    for kept in [
+        json!(cached),
+        json!(Lean::<MysqlCluster>::deserialize(&cluster).unwrap()),
+        json!(StoredCluster::deserialize(&cluster).unwrap()),
+        json!(trimmed::<DeserializeGuard<MysqlFleet>>(fleet).0.unwrap()),
+    ] {
+        assert!(nodes(&kept) < 200, "{} values in a {}", nodes(&kept), kept["kind"]);
+    }
 }
 
 #[test]

@@ -2,23 +2,38 @@
 //! the operator cannot parse the spec. Failovers continue with the last valid spec in that case.
 
 use kube::{
-    Api, Client,
+    Api, Client, Resource,
     api::PostParams,
-    core::{ApiResource, Object, ObjectMeta, TypeMeta},
+    core::{ObjectMeta, TypeMeta},
 };
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
     api::{FIELD_MANAGER, MysqlCluster, MysqlClusterSpec, MysqlClusterStatus},
-    k8s::deadline::{CallError, call},
+    k8s::{
+        cache,
+        deadline::{CallError, call},
+    },
 };
 
-/// A `MysqlCluster` whose spec is kept as raw JSON.
-pub(crate) type StoredCluster = Object<Value, MysqlClusterStatus>;
+/// A `MysqlCluster` whose spec is kept as raw JSON. It is as incomplete as a [`cache::Lean`] object.
+#[derive(Debug, Clone, Serialize, Deserialize, Resource)]
+#[resource(inherit = MysqlCluster)]
+pub(crate) struct StoredCluster {
+    #[serde(flatten, default)]
+    pub(crate) types: Option<TypeMeta>,
+    #[serde(deserialize_with = "cache::lean_metadata")]
+    pub(crate) metadata: ObjectMeta,
+    #[serde(deserialize_with = "cache::lean_spec")]
+    pub(crate) spec: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) status: Option<MysqlClusterStatus>,
+}
 
 /// Returns the API for the clusters of a namespace.
 pub(crate) fn clusters(client: &Client, namespace: &str) -> Api<StoredCluster> {
-    Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<MysqlCluster>(&()))
+    Api::namespaced(client.clone(), namespace)
 }
 
 /// Replaces the status by compare-and-swap on the resource version in `metadata`.
