@@ -170,7 +170,7 @@ struct Operator {
     #[arg(long, env = "BATON_METRICS_ADDRESS", default_value = "[::]:9090")]
     metrics_address: SocketAddr,
     /// Listen address for reading and changing the log level (GET and PUT /log-level). It has no authentication, so
-    /// keep it on a loopback address.
+    /// keep it on a loopback address. The Host header must be localhost or a loopback address.
     #[arg(long, env = "BATON_ADMIN_ADDRESS", default_value = "127.0.0.1:8082")]
     admin_address: SocketAddr,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use clap::{Args, Subcommand};
 use super::fail;
 use crate::import::{
     Imported, Options, Refused,
-    clusters::Named,
+    clusters::{Named, derived_name},
     manifest, mha, orchestrator,
     text::{self, FILE_LEN_MAX},
 };
@@ -120,7 +120,7 @@ fn import_mha(args: &Mha) -> Result<(), Refused> {
     let name = args
         .name
         .clone()
-        .or(named)
+        .or(named.as_deref().map(derived_name))
         .ok_or_else(|| "--name is required when the configuration is read from standard input".to_owned())?;
     let mut warnings = Vec::new();
     let global = args.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;

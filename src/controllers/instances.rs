@@ -16,6 +16,7 @@ pub(crate) mod manager;
 pub(crate) mod members;
 mod objects;
 pub(super) mod observe;
+mod options;
 mod pod;
 mod reconcile;
 mod restore;
@@ -27,6 +28,7 @@ mod steps;
 mod support;
 mod switchover;
 mod upkeep;
+mod warnings;
 
 use std::{
     collections::BTreeMap,

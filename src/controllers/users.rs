@@ -8,6 +8,7 @@
 mod account;
 mod database;
 mod grants;
+mod inherited;
 mod password;
 mod plan;
 mod primary;
@@ -18,7 +19,12 @@ mod sql;
 mod stored;
 mod user;
 
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{
     StreamExt,
@@ -48,6 +54,8 @@ const CONCURRENCY: u16 = 8;
 
 /// The UID, generation and reconcile annotation of an object. A change of any of them triggers a reconciliation.
 type Revision = (Option<String>, Option<i64>, Option<String>);
+/// The namespace, the cluster and the name in MySQL of an account or a database.
+type Target = (Option<String>, String, String);
 
 /// Runs the control loops of both kinds in `namespaces`. An empty list means all namespaces.
 pub(crate) async fn run(shared: Shared, namespaces: Vec<String>, known: watch::Receiver<Known>) {
@@ -70,7 +78,7 @@ async fn control_all<K: Managed>(shared: &Shared, namespaces: &[String], known: 
 async fn control<K: Managed>(shared: &Shared, known: &watch::Receiver<Known>, events: Events<K>) {
     let (store, writer) = store();
     let context = Arc::new(Context { shared: shared.clone(), known: known.clone(), store: store.clone() });
-    let (cached, mut seen) = (store.clone(), BTreeSet::new());
+    let (cached, mut seen) = (store.clone(), BTreeMap::new());
     let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
         // The reflector store does not change until a list is complete.
         let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
@@ -84,21 +92,27 @@ async fn control<K: Managed>(shared: &Shared, known: &watch::Receiver<Known>, ev
 }
 
 /// Returns the objects whose [`Revision`] is not in `seen`, and updates `seen`. The start of a deletion increments the
-/// generation.
+/// generation. Objects with the same [`Target`] as a changed or removed one are returned too, because one may take over.
 fn changed<K: Managed>(
     store: &Store<DeserializeGuard<K>>,
-    seen: &mut BTreeSet<Revision>,
+    seen: &mut BTreeMap<Revision, Option<Target>>,
 ) -> Vec<ObjectRef<DeserializeGuard<K>>> {
-    let (before, mut changed) = (std::mem::take(seen), Vec::new());
-    for object in store.state() {
+    let entry = |object: &DeserializeGuard<K>| {
         let revision =
             (object.uid(), object.meta().generation, object.annotations().get(ANNOTATION_RECONCILE).cloned());
-        if !before.contains(&revision) {
-            changed.push(ObjectRef::from_obj(&*object));
-        }
-        seen.insert(revision);
-    }
-    changed
+        let target = object.0.as_ref().ok().map(|it| (it.namespace(), it.cluster_name().to_owned(), it.sql_name()));
+        (revision, target)
+    };
+    let objects = store.state();
+    let entries: Vec<(Revision, Option<Target>)> = objects.iter().map(|object| entry(object)).collect();
+    let before = std::mem::replace(seen, entries.iter().cloned().collect());
+    let differs = |revision: &Revision| before.contains_key(revision) != seen.contains_key(revision);
+    let touched = before.iter().chain(seen.iter()).filter(|(revision, _)| differs(revision));
+    let touched: BTreeSet<&Target> = touched.filter_map(|(_, target)| target.as_ref()).collect();
+    let due = objects.iter().zip(&entries).filter(|(_, (revision, target))| {
+        differs(revision) || target.as_ref().is_some_and(|target| touched.contains(target))
+    });
+    due.map(|(object, _)| ObjectRef::from_obj(&**object)).collect()
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]

@@ -25,7 +25,7 @@ use std::{
 use axum::{
     Router,
     extract::{Request, State},
-    http::{HeaderMap, request::Parts},
+    http::{HeaderMap, StatusCode, request::Parts},
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
@@ -128,6 +128,19 @@ enum Authenticator {
     Certificate,
 }
 
+/// The refusal of a request that may come from DNS rebinding.
+const FOREIGN_HOST: &str = "authentication is disabled, so the Host header must be localhost or a loopback address";
+
+/// Middleware for a loopback port without authentication. It refuses the same requests as the API without authentication.
+pub(crate) async fn local_clients_only(request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    let foreign_host = (!browser::host_is_loopback(headers)).then_some(FOREIGN_HOST);
+    match browser::refusal(headers, !request.method().is_safe()).or(foreign_host) {
+        Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+        None => next.run(request).await,
+    }
+}
+
 impl Access {
     /// Creates the access check for the authentication method `method`.
     ///
@@ -184,9 +197,7 @@ impl Access {
         }
         match &self.authenticator {
             Authenticator::None if browser::host_is_loopback(headers) => Ok(Caller { name: None, from, power: true }),
-            Authenticator::None => Err(Refusal::Forbidden(
-                "authentication is disabled, so the Host header must be localhost or a loopback address".to_owned(),
-            )),
+            Authenticator::None => Err(Refusal::Forbidden(FOREIGN_HOST.to_owned())),
             Authenticator::Basic(users) => match Credentials::with(headers) {
                 Credentials::Password(name, password) => self.by_password(users, from, name, password).await,
                 Credentials::Token(_) | Credentials::Nothing => {

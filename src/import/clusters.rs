@@ -2,6 +2,9 @@
 
 use std::{collections::BTreeMap, net::Ipv6Addr, str::FromStr};
 
+use data_encoding::HEXLOWER;
+use sha2::{Digest, Sha256};
+
 use super::{Refused, shortened};
 use crate::{
     api::{
@@ -17,6 +20,8 @@ use crate::{
 /// Limits from the `MysqlCluster` schema: the number of servers and the length of the object name.
 pub(super) const SERVERS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 52;
+/// Number of hexadecimal digits at the end of a name that was cut.
+const HASH_LEN: usize = 8;
 
 /// A cluster as given on the command line: `NAME=HOST:PORT,HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +72,19 @@ pub fn listed(named: &[Named], port: u16) -> Result<BTreeMap<String, Listed>, Re
     let merged = inventory.clusters.values().filter_map(|listed| too_many(&listed.name, listed.servers.len()));
     let problems: Vec<_> = unusable.into_iter().filter_map(problem).chain(merged).chain(inventory.problems).collect();
     if problems.is_empty() { Ok(inventory.clusters) } else { Err(Refused(problems)) }
+}
+
+/// Derives a valid cluster name from a host name or a file name. A valid name is kept. A long one is cut, and ends with a
+/// hash of the whole text, so that texts which differ only in their ends get different names.
+pub(crate) fn derived_name(text: &str) -> String {
+    let dashed = text.replace(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '_'), "-");
+    let name = dashed.trim_matches(|c: char| !c.is_ascii_alphanumeric());
+    if (1..=NAME_LEN_MAX).contains(&name.len()) {
+        return name.to_owned();
+    }
+    let hash: String = HEXLOWER.encode(&Sha256::digest(text)).chars().take(HASH_LEN).collect();
+    let start: String = name.chars().take(NAME_LEN_MAX - HASH_LEN - 1).collect();
+    format!("{}-{hash}", if start.is_empty() { "mysql" } else { start.trim_end_matches(['-', '.', '_']) })
 }
 
 /// Returns the reason why no valid object can be generated for a cluster, if any.
@@ -144,6 +162,14 @@ mod tests {
         assert_eq!(servers, ["[::1]:3308", "[::2]:3306", "db-1:3307", "db-2:3306"]);
         for wrong in ["shop", "shop=", "shop=a,,b"] {
             assert!(wrong.parse::<Named>().is_err(), "{wrong}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn derived_name_is_always_valid(text in "[-._ a-zA-Z0-9ü]{0,80}|[-._ ü]{0,3}") {
+            let named = Named { name: derived_name(&text), servers: vec!["db-1".to_owned()] };
+            proptest::prop_assert!(listed(&[named], 3306).is_ok());
         }
     }
 

@@ -18,7 +18,7 @@ use serde_json::Value;
 use self::{cluster::Specs, file::File};
 use super::{
     Imported, Options, Refused, bounded,
-    clusters::{Named, host_and_port, listed},
+    clusters::{Named, derived_name, host_and_port, listed},
     manifest::{self, Object},
     pattern,
     report::{Report, ReportBuilder, ReportInput},
@@ -133,7 +133,7 @@ fn name_of(host: &str, port: &str) -> String {
     let ip = host.chars().all(|c| c.is_ascii_digit() || c == '.') || host.contains(':');
     let own = if port == MYSQL_PORT.to_string() { host.to_owned() } else { format!("{host}-{port}") };
     let plain = own.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
-    format!("{}{}", if ip { "mysql-" } else { "" }, plain.trim_matches('-'))
+    derived_name(&format!("{}{}", if ip { "mysql-" } else { "" }, plain.trim_matches('-')))
 }
 
 /// Builds the Secret with the account that orchestrator uses on the MySQL servers.

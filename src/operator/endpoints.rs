@@ -7,12 +7,16 @@ use axum::{
     Router,
     extract::{DefaultBodyLimit, State},
     http::StatusCode,
+    middleware,
     routing::get,
 };
 use tokio::sync::watch;
 
 use crate::{
-    http::backend::{health_checks, live, orchestrator::ApiBackend},
+    http::{
+        access::local_clients_only,
+        backend::{health_checks, live, orchestrator::ApiBackend},
+    },
     telemetry::{
         logging::{LEVEL_LEN_MAX, Level, LevelControl},
         metrics::Metrics,
@@ -51,7 +55,10 @@ pub(super) fn open_with_metrics(endpoints: &Endpoints) -> Router {
 /// Returns the route for the loopback admin port: `GET` reads the log level and `PUT` changes it.
 pub(super) fn admin(endpoints: &Endpoints) -> Router {
     let level = get(level).put(set_level).layer(DefaultBodyLimit::max(LEVEL_LEN_MAX));
-    Router::new().route("/log-level", level).with_state(endpoints.clone())
+    Router::new()
+        .route("/log-level", level)
+        .layer(middleware::from_fn(local_clients_only))
+        .with_state(endpoints.clone())
 }
 
 async fn level(State(endpoints): State<Endpoints>) -> (StatusCode, String) {

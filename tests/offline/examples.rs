@@ -115,6 +115,20 @@ fn every_rule_has_a_message_and_a_refused_example() {
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
+/// Collects the patterns whose refusal would quote only a regular expression.
+fn unexplained(schema: &Value, found: &mut Vec<String>) {
+    let pattern = schema["pattern"].as_str().filter(|pattern| !pattern.starts_with("a quantity such as"));
+    found.extend(pattern.filter(|_| schema["x-kubernetes-validations"].is_null()).map(str::to_owned));
+    schema.as_object().into_iter().flatten().for_each(|(_, part)| unexplained(part, found));
+}
+
+#[test]
+fn every_pattern_has_a_message_that_says_what_to_write() {
+    let mut found = Vec::new();
+    schemas().values().for_each(|schema| unexplained(schema, &mut found));
+    assert_eq!(found, [""; 0], "add these to crates/baton-api/src/patterns.rs");
+}
+
 /// Collects the messages of the CEL rules that are evaluated for `object`, which are the rules of the fields that it
 /// contains.
 fn evaluated(schema: &Value, object: &Value, found: &mut Vec<String>) {

@@ -50,6 +50,10 @@ async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
         Some("400")
     );
     assert_eq!(curl(&["-s", &level]).as_deref(), Some("kube_client::client::builder=off,baton=trace,warn\n"));
+    for header in ["Host: elsewhere.example", "Origin: http://elsewhere.example"] {
+        let put = ["-s", "-X", "PUT", "-d", "info", "-H", header, "-o", "/dev/null", "-w", "%{http_code}", &level];
+        assert_eq!(curl(&put).as_deref(), Some("403"), "{header}");
+    }
     for address in [&fixture.health, &fixture.metrics] {
         let url = format!("http://{address}/log-level");
         assert_eq!(curl(&["-s", "-o", "/dev/null", "-w", "%{http_code}", &url]).as_deref(), Some("404"));

@@ -176,3 +176,57 @@ async fn refusals_name_their_cause_and_a_deletion_never_hangs_without_one() {
     fixture.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
     until(&fixture, "no cluster", async || fixture.kubernetes.get(DATABASE, "scratch").await.unwrap().is_none()).await;
 }
+
+#[tokio::test]
+async fn account_gets_no_grants_or_password_of_another_and_survives_a_rename() {
+    let _shared = API_SERVER.read().await;
+    let topology = servers_of(Series::Mysql97, 0, &[]).await;
+    let fixture = Fixture::with("users-shared", &["--users=true"]).await;
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &json!({})).await.unwrap();
+    let primary = &topology.servers[0];
+    for (name, grant, reason) in [
+        ("etl", "SELECT ON mysql.*", "PrivilegeRefused"),
+        ("dba", "SUPER ON *.*", "PrivilegeRefused"),
+        ("hr", "SELECT ON payroll.*", "AccountExists"),
+    ] {
+        primary.query(&format!("CREATE USER {name} IDENTIFIED BY 'real'")).await.unwrap();
+        primary.query(&format!("GRANT {grant} TO {name}")).await.unwrap();
+        let message = apply(&fixture, USER, name, json!({ "host": "127.0.0.1", "adopt": true }), reason).await;
+        assert!(message.contains(&format!("'{name}'@'%'")), "{message}");
+    }
+    let created = "SELECT COUNT(*) FROM mysql.user WHERE Host = '127.0.0.1' AND User IN ('etl', 'dba', 'hr')";
+    assert_eq!(primary.value(created).await.unwrap(), "0");
+    primary.query("SET GLOBAL mandatory_roles = 'etl'").await.unwrap();
+    assert!(apply(&fixture, USER, "anyone", json!({}), "PrivilegeRefused").await.contains("every account"));
+    primary.query("SET GLOBAL mandatory_roles = ''").await.unwrap();
+
+    let grants = json!([{ "database": "odrers", "privileges": ["select"] }]);
+    let web = |more: Value| {
+        let mut spec = json!({ "name": "web", "grants": grants });
+        json_patch::merge(&mut spec, &more);
+        spec
+    };
+    let message = apply(&fixture, USER, "web-1", web(json!({})), "Ready").await;
+    assert!(message.ends_with("warning: spec.grants names a database that does not exist: odrers"), "{message}");
+    for secret in ["web-1", "accounts"] {
+        apply(&fixture, USER, &format!("uses-{secret}"), json!({ "secretName": secret }), "SecretConflict").await;
+    }
+
+    // The renames change the Secret's name, keep it, and start from an object that retains its account.
+    let password = key(&secret(&fixture, "web-1").await, "password");
+    for (old, new, more) in [
+        ("web-1", "web-2", json!({})),
+        ("web-2", "web-3", json!({ "secretName": "web-2", "whenDeleted": "Retain" })),
+        ("web-3", "web-4", json!({})),
+    ] {
+        apply(&fixture, USER, new, web(more), "Duplicate").await;
+        let finalizers = async || fixture.kubernetes.get(USER, old).await.unwrap().unwrap().metadata.finalizers;
+        until(&fixture, "a finalizer", async || finalizers().await.is_some_and(|all| !all.is_empty())).await;
+        let executed = primary.value("SELECT @@global.gtid_executed").await.unwrap();
+        delete(&fixture, USER, old).await;
+        reaches(&fixture, USER, new, "Ready").await;
+        assert_eq!(primary.value("SELECT @@global.gtid_executed").await.unwrap(), executed, "{old} to {new}");
+        assert!(can(primary, "web", &password, "DO 1").await, "{old} to {new}");
+    }
+    assert_eq!(key(&secret(&fixture, "web-4").await, "password"), password);
+}

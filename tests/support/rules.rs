@@ -48,8 +48,10 @@ fn misfits(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
     let int_or_string = schema["x-kubernetes-int-or-string"] == true;
     let untyped = schema["type"].is_null() && schema["x-kubernetes-preserve-unknown-fields"] == true;
     let fits = match value {
-        Value::Null => false,
-        _ if untyped => true,
+        Value::Null => schema["nullable"] == true,
+        _ if untyped && schema["not"].is_null() => true,
+        // The only `not` in the CRDs refuses everything but numbers and strings.
+        Value::Number(_) if untyped => true,
         Value::Bool(_) => schema["type"] == "boolean",
         Value::Number(number) => {
             (schema["type"] == "number" || (schema["type"] == "integer" || int_or_string) && !number.is_f64())
@@ -57,7 +59,7 @@ fn misfits(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
         }
         Value::String(text) => {
             let pattern = schema.get("pattern").and_then(Value::as_str).map(|pattern| Regex::new(pattern).unwrap());
-            (schema["type"] == "string" || int_or_string)
+            (schema["type"] == "string" || int_or_string || untyped)
                 && within(length(text.chars().count()), "minLength", "maxLength")
                 && pattern.is_none_or(|pattern| pattern.is_match(text))
                 && (schema["format"] != "date-time" || text.parse::<jiff::Timestamp>().is_ok())

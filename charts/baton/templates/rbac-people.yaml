@@ -53,4 +53,21 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqldatabases, mysqlusers]
     verbs: [create, update, patch, delete, deletecollection]
+{{- if or .Values.jobs.enabled (include "baton.instancesEnabled" .) }}
+---
+# The built-in roles do not cover PodTemplates. A separate role, because a user who edits the PodTemplate of instances or of a
+# hook can run any pod. The built-in roles edit and admin can do that anyway.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "baton.fullname" . }}-pod-templates
+  labels:
+    {{- include "baton.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [""]
+    resources: [podtemplates]
+    verbs: [get, list, watch, create, update, patch, delete, deletecollection]
+{{- end }}
 {{- end }}

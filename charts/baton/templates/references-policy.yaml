@@ -112,6 +112,7 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        variables.hooks.map(h, h.?podTemplateName.orValue('')).map(name, name != null, 'podtemplates/' + name) +
         variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
         variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +

@@ -79,9 +79,11 @@ fn remove_dependent_defaults(spec: &mut Value) {
     }
 }
 
-/// Recursively removes `nullable` and Rust-specific number formats such as `uint32` from a derived schema.
+/// Recursively removes `nullable` and Rust-specific number formats such as `uint32` from a derived schema, and explains its
+/// patterns.
 ///
-/// Baton treats null like an absent field, and a stored null would break the CEL rules that use `has()`.
+/// Baton treats null like an absent field, and a stored null would break the CEL rules that use `has()`. CEL cannot read a
+/// value without a type, so that can stay nullable.
 fn normalize(schema: &mut Value) {
     match schema {
         Value::Object(object) => normalize_object(object),
@@ -91,13 +93,15 @@ fn normalize(schema: &mut Value) {
 }
 
 fn normalize_object(object: &mut Map<String, Value>) {
-    if object.get("nullable").is_some_and(Value::is_boolean) {
+    let untyped = object.contains_key("x-kubernetes-preserve-unknown-fields") && !object.contains_key("type");
+    if object.get("nullable").is_some_and(Value::is_boolean) && !untyped {
         object.remove("nullable");
     }
     if object.get("format").and_then(Value::as_str).is_some_and(|format| !FORMATS.contains(&format)) {
         object.remove("format");
     }
     object.values_mut().for_each(normalize);
+    super::patterns::explain(object);
 }
 
 /// A generated file.

@@ -21,7 +21,9 @@ pub mod mysql_operation;
 pub mod mysql_registration;
 pub mod mysql_switchover;
 pub mod mysql_user;
+mod patterns;
 pub mod quantity;
+mod storage_names;
 pub mod unsupported;
 
 // Former module paths, kept so that programs written for earlier releases still compile.

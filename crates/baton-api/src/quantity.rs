@@ -5,7 +5,13 @@ use std::{borrow::Cow, fmt};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 
-const PATTERN: &str = r"^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$";
+/// The API server quotes the pattern as its error message, and CEL cannot give a better one, because it cannot read a value
+/// that may be a fraction. The first alternative is that message: no text matches words that are followed by `^`.
+const PATTERN: &str = concat!(
+    "a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a space^",
+    r"|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$",
+    r"|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$",
+);
 const SUFFIXES: [(&str, f64); 12] = [
     ("", 1.0),
     ("m", 1e-3),
@@ -21,7 +27,7 @@ const SUFFIXES: [(&str, f64); 12] = [
     ("Pi", 1_125_899_906_842_624.0),
 ];
 
-/// An amount of storage, memory or CPU, written as a string or an integer.
+/// An amount of storage, memory or CPU, written as a string or a number.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Quantity(pub String);
 
@@ -29,7 +35,7 @@ impl Quantity {
     /// Returns the amount in bytes or cores, rounded up, or `None` if the text is not a quantity.
     #[must_use]
     pub fn amount(&self) -> Option<u64> {
-        let (number, suffix) = self.0.split_at(self.0.find(char::is_alphabetic).unwrap_or(self.0.len()));
+        let (number, suffix) = self.0.split_at(self.0.trim_end_matches(char::is_alphabetic).len());
         let factor = SUFFIXES.iter().find(|(name, _)| *name == suffix)?.1;
         let number = number.parse::<f64>().ok().filter(|number| *number >= 0.0)?;
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
@@ -75,6 +81,21 @@ impl JsonSchema for Quantity {
     }
 }
 
+/// Returns the schema of `requests` and `limits`. Unlike a size, their values can be fractions, such as `cpu: 0.5`.
+pub(crate) fn resources_schema(_: &mut SchemaGenerator) -> Schema {
+    // A schema cannot list several types. No number and no string meets these limits, and they ignore all other values.
+    let neither_number_nor_string = json_schema!({ "minimum": 1, "maximum": 0, "minLength": 1, "maxLength": 0 });
+    json_schema!({
+        "type": "object",
+        "maxProperties": 16,
+        "additionalProperties": {
+            "x-kubernetes-preserve-unknown-fields": true,
+            "pattern": PATTERN,
+            "not": neither_number_nor_string,
+        },
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,6 +105,20 @@ mod tests {
         let amount = |text: &str| Quantity(text.to_owned()).amount();
         assert_eq!(["1.5Gi", "2G", "1500m", "7"].map(amount), [Some(3 << 29), Some(2_000_000_000), Some(2), Some(7)]);
         assert_eq!(["", "Gi", "1GB", "-1"].map(amount), [None; 4]);
+    }
+
+    /// The status repeats a quantity as text, so that text must match the pattern too.
+    #[test]
+    fn numbers_become_text_that_the_schema_accepts() {
+        let pattern = regex::Regex::new(PATTERN).unwrap();
+        for (json, amount) in
+            [("0.5", 1), ("0.3333333333333333", 1), ("1e-7", 1), (r#"".5""#, 1), (r#""129e6""#, 129_000_000)]
+        {
+            let quantity: Quantity = serde_json::from_str(json).unwrap();
+            assert!(pattern.is_match(&quantity.0), "{quantity}");
+            assert_eq!(quantity.amount(), Some(amount), "{quantity}");
+        }
+        assert!(!pattern.is_match("20GB") && !pattern.is_match(PATTERN));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod backups;
 mod instances;
 mod operator;
+mod time;
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::{SignedDuration, Timestamp};
@@ -200,7 +201,7 @@ pub(super) struct Switchover {
     #[arg(long, value_name = "DURATION")]
     max_write_block: Option<Duration>,
     /// Earliest start time in RFC 3339 format, for example 2026-12-24T02:00:00+01:00.
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
     not_before: Option<Timestamp>,
     #[command(flatten)]
     progress: FollowFlags,

@@ -16,7 +16,7 @@ use super::{
     status::{self, Rendering},
     steps::{Executor, Failure},
     support::Support,
-    upkeep,
+    upkeep, warnings,
 };
 use crate::{
     api::{MysqlCluster, MysqlClusterStatus, mysql_cluster::instances::names},
@@ -36,7 +36,7 @@ use crate::{
     },
     telemetry::event::{
         Event,
-        instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved},
+        instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, SpecWarning},
     },
 };
 
@@ -67,6 +67,8 @@ pub(super) struct InstanceController {
     /// Time since which the primary is lost or a recovery runs.
     disturbed_since: Option<Instant>,
     purged_at: Instant,
+    /// The warnings about the spec that this process has emitted and that still apply.
+    warnings: Vec<String>,
 }
 
 impl Drop for InstanceController {
@@ -89,6 +91,7 @@ impl InstanceController {
             failing_since,
             disturbed_since,
             purged_at: Instant::now(),
+            warnings: Vec::new(),
         }
     }
 
@@ -126,6 +129,7 @@ impl InstanceController {
             return self.forget(object).await.map(|()| IDLE);
         }
         let Some(mut cluster) = Cluster::new(object) else { return Ok(IDLE) };
+        self.warn(&cluster);
         let prepared = match self.settings.clone() {
             Some(settings) => self.support(&cluster).await.map(|support| (settings, support)),
             None => {
@@ -143,6 +147,16 @@ impl InstanceController {
         let result = Box::pin(self.run(cluster, &settings, &mut support)).await;
         self.support = Some(support);
         result
+    }
+
+    /// Emits an Event for each new warning about the spec.
+    fn warn(&mut self, cluster: &Cluster) {
+        let before = std::mem::replace(&mut self.warnings, warnings::of(cluster));
+        for (index, message) in self.warnings.iter().enumerate().filter(|(_, message)| !before.contains(message)) {
+            let event = SpecWarning { cluster: &self.key, index, message };
+            event.emit(&self.shared.metrics);
+            event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
+        }
     }
 
     async fn support(&mut self, cluster: &Cluster) -> Result<Support, Failure> {
@@ -213,6 +227,7 @@ impl InstanceController {
     /// Returns the planner's plan, with the problems and the progress that the planner does not know.
     fn plan(&self, cluster: &Cluster, state: &State, support: &Support) -> Plan {
         let mut plan = plan(state);
+        plan.steps.retain(|step| state.spec.stopped || support.allows(step));
         let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());
         plan.problem = first.or(plan.problem);
         plan.progress = restore::progress(state).or(plan.progress);

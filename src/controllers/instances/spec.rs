@@ -2,10 +2,10 @@
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use kube::ResourceExt;
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::{containers, digest};
+use super::{containers, digest, options};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
@@ -99,8 +99,16 @@ impl Cluster {
     pub(super) fn target(&self, template: Option<&PodTemplateSpec>) -> Result<RevisionStatus, Problem> {
         let resources = self.spec.resources.clone().unwrap_or_else(containers::default_resources);
         let memory = resources.limits.get("memory").or_else(|| resources.requests.get("memory"));
-        let options: Result<Vec<_>, _> = self.spec.config.iter().map(|(name, value)| option(name, value)).collect();
-        let config = settings::validate(options?, memory.and_then(Quantity::amount))?;
+        let mut amounts = resources.requests.iter().chain(&resources.limits);
+        if let Some((name, amount)) = amounts.find(|(_, amount)| amount.amount().is_none()) {
+            let message = format!("spec.instances.resources has {amount} for {name}; the amount must not be negative");
+            return Err(Problem::new(Cause::InvalidSpec, message));
+        }
+        let mut given = Vec::new();
+        for (name, value) in &self.spec.config {
+            given.extend(options::text(name, value)?.map(|text| (name.clone(), text)));
+        }
+        let config = settings::validate(given, memory.and_then(Quantity::amount))?;
         if json!(config).to_string().len() > CONFIG_MAX {
             return Err(Problem::new(Cause::InvalidConfig, "spec.instances.config is larger than 32 KiB"));
         }
@@ -168,20 +176,6 @@ impl Cluster {
     }
 }
 
-/// Converts an option's YAML value to text. YAML reads `ON` and `OFF` as booleans.
-fn option(name: &str, value: &Value) -> Result<(String, String), Problem> {
-    let text = match value {
-        Value::String(text) => text.clone(),
-        Value::Number(number) => number.to_string(),
-        Value::Bool(on) => if *on { "ON" } else { "OFF" }.to_owned(),
-        _ => {
-            let message = format!("spec.instances.config.{name} must be a string, a number or a boolean");
-            return Err(Problem::new(Cause::InvalidConfig, message));
-        }
-    };
-    Ok((name.to_owned(), text))
-}
-
 /// Converts a stored revision for the planner.
 pub(super) fn revision(stored: &RevisionStatus) -> Revision {
     Revision {
@@ -195,6 +189,8 @@ pub(super) fn revision(stored: &RevisionStatus) -> Revision {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     /// Returns the cluster `prod/shop` with `more` merged into the shortest `spec.instances`.

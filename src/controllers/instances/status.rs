@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
-use super::{members, observe::Observed, restore, spec::Cluster};
+use super::{members, observe::Observed, restore, spec::Cluster, warnings};
 use crate::{
     api::{
         LABEL_CLUSTER, MysqlClusterStatus,
@@ -170,7 +170,9 @@ fn with_rollout(
         (None, Some(progress)) => (Truth::False, "InProgress", progress),
         (None, None) => (Truth::True, names::UP_TO_DATE, "all instances work and match the spec"),
     };
-    let wanted = [DesiredCondition::new(names::UP_TO_DATE, truth, reason, message)];
+    let warnings = warnings::of(cluster).into_iter().map(|warning| format!("; warning: {warning}"));
+    let message: String = std::iter::once(message.to_owned()).chain(warnings).collect();
+    let wanted = [DesiredCondition::new(names::UP_TO_DATE, truth, reason, &message)];
     let mut conditions =
         conditions::render(&cluster.status.conditions, &wanted, cluster.object.metadata.generation, now);
     // The status writer puts the conditions that it does not own last.

@@ -11,7 +11,10 @@ use tokio::time::Instant;
 use super::{accounts::Generated, certificates, manager::Managers, members, objects, spec::Cluster, steps::Failure};
 use crate::{
     api::mysql_cluster::instances::names,
-    core::instances::cause::{Cause, Problem},
+    core::instances::{
+        cause::{Cause, Problem},
+        plan::Step,
+    },
     k8s::{apply::apply, deadline::call},
 };
 
@@ -26,6 +29,8 @@ pub(super) struct Support {
     pub(super) certificate_expiry_s: Option<i64>,
     /// The first problem. The servers keep what they have.
     pub(super) problem: Option<Problem>,
+    /// Whether the Secret with the servers' certificate, which every pod mounts, exists and was created by Baton.
+    has_certificate: bool,
     inputs: Value,
     read_at: Instant,
 }
@@ -35,10 +40,21 @@ impl Support {
         self.inputs == inputs(cluster) && self.read_at.elapsed() < REFRESH
     }
 
+    /// Checks whether a step may be executed. Without Baton's own certificate no pod may be created, so none is deleted or
+    /// given data either.
+    pub(super) fn allows(&self, step: &Step) -> bool {
+        self.has_certificate || matches!(step, Step::Expand(..) | Step::MarkData(..))
+    }
+
     pub(super) async fn ensure(client: &Client, cluster: &Cluster) -> Result<Self, Failure> {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &cluster.key.namespace);
         let (managers, mut problem) = (Box::pin(certificates::managers(&secrets, cluster)).await?, None);
         let certificate = noting(Box::pin(certificates::servers(&secrets, cluster)).await, &mut problem)?;
+        let has_certificate = certificate.is_some() || {
+            let name = names::server_secret(&cluster.key.name);
+            let stored = call("read a Secret", secrets.get_opt(&name)).await?;
+            stored.is_some_and(|secret| objects::belongs_to(&secret.metadata, &cluster.key.name))
+        };
         let ca = certificate.as_ref().map(|content| content.get("ca.crt"));
         let accounts = match cluster.object.spec.has_only_instances() {
             true => noting(Box::pin(Generated::ensure(&secrets, cluster, ca)).await, &mut problem)?,
@@ -48,7 +64,8 @@ impl Support {
         let budget = objects::disruption_budget(cluster, members::selector(&cluster.object));
         noting(Box::pin(keep(client, cluster, budget)).await, &mut problem)?;
         let certificate_expiry_s = certificate.as_ref().and_then(certificates::expiry_s);
-        Ok(Self { managers, accounts, certificate_expiry_s, problem, inputs: inputs(cluster), read_at: Instant::now() })
+        let (inputs, read_at) = (inputs(cluster), Instant::now());
+        Ok(Self { managers, accounts, certificate_expiry_s, problem, has_certificate, inputs, read_at })
     }
 }
 
@@ -94,5 +111,33 @@ fn includes(found: &Value, wanted: &Value) -> bool {
         Value::Object(fields) => fields.iter().all(|(name, value)| includes(&found[name], value)),
         Value::Array(items) => items.iter().enumerate().all(|(index, item)| includes(&found[index], item)),
         value => found == value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::spec::tests::cluster, *};
+    use crate::testing::api_server::ApiServer;
+
+    #[tokio::test]
+    async fn no_pod_mounts_a_certificate_that_baton_did_not_create() {
+        let server = ApiServer::new();
+        let ensure = async |more: Value| {
+            let support = Box::pin(Support::ensure(&server.client(), &cluster(&more))).await.unwrap();
+            let steps = [Step::CreatePod(1), Step::DeletePod(1, "update")];
+            (support.problem.as_ref().map(|problem| problem.cause), steps.map(|step| support.allows(&step)))
+        };
+        let metadata = json!({ "name": "shop-server-tls", "namespace": "prod" });
+        server.put("secrets", &json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata }));
+        let missing = json!({ "certificateSecretName": "missing" });
+        assert_eq!(ensure(json!({})).await, (Some(Cause::NameConflict), [false; 2]));
+        assert_eq!(ensure(missing.clone()).await, (Some(Cause::InvalidCertificate), [false; 2]));
+        server.remove("secrets", "prod", "shop-server-tls");
+        assert_eq!(ensure(json!({})).await, (None, [true; 2]));
+        assert_eq!(
+            ensure(missing).await,
+            (Some(Cause::InvalidCertificate), [true; 2]),
+            "the servers keep what they have"
+        );
     }
 }

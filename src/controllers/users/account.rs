@@ -61,6 +61,11 @@ pub(super) async fn read(primary: &mut Primary, user: &str, host: &str) -> Resul
     let Some([plugin, hash, tls, connections, locked, age, old_password]) = primary.rows(&query).await?.pop() else {
         return Ok(None);
     };
+    let grants = grants(primary, user, host).await?;
+    // Every account has a global row, if only for USAGE. The views silently omit what Baton may not see.
+    if !grants.contains_key(&Level::Global) {
+        return Err(primary.denied("the grants of the account are not visible to Baton", &read_accounts()));
+    }
     Ok(Some(Account {
         plugin,
         hash: HEXUPPER.decode(hash.as_bytes()).unwrap_or_default().into(),
@@ -69,11 +74,12 @@ pub(super) async fn read(primary: &mut Primary, user: &str, host: &str) -> Resul
         locked: locked == "Y",
         password_age_s: age.parse().unwrap_or_default(),
         has_old_password: old_password == "1",
-        grants: grants(primary, user, host).await?,
+        grants,
     }))
 }
 
-async fn grants(primary: &mut Primary, user: &str, host: &str) -> Result<Grants, Problem> {
+/// Reads the grants that are stored for exactly this user name and host.
+pub(super) async fn grants(primary: &mut Primary, user: &str, host: &str) -> Result<Grants, Problem> {
     let mut grants = Grants::new();
     let grantee = quote(&format!("'{user}'@'{host}'"));
     for (view, names) in [
@@ -86,12 +92,7 @@ async fn grants(primary: &mut Primary, user: &str, host: &str) -> Result<Grants,
             "SELECT {names}, PRIVILEGE_TYPE, IS_GRANTABLE FROM information_schema.{view}_PRIVILEGES \
              WHERE CAST(GRANTEE AS BINARY) = CAST({grantee} AS BINARY)"
         );
-        let rows = primary.rows(&query).await?;
-        // Every account has a global row, if only for USAGE. The views silently omit what Baton may not see.
-        if view == "USER" && rows.is_empty() {
-            return Err(primary.denied("the grants of the account are not visible to Baton", &read_accounts()));
-        }
-        for [database, table, column, privilege, grantable] in rows {
+        for [database, table, column, privilege, grantable] in primary.rows(&query).await? {
             let level = match view {
                 "USER" => Level::Global,
                 "SCHEMA" => Level::Database(database.clone()),

@@ -67,13 +67,8 @@ impl Managed for MysqlDatabase {
         Ok(format!("database {name} exists"))
     }
 
-    /// Keeps a database that another object still names, so that renaming the object loses no data.
-    async fn remove(&self, primary: &mut Primary, peers: &[Peer]) -> Result<(), Problem> {
+    async fn remove(&self, primary: &mut Primary) -> Result<(), Problem> {
         let name = name(self);
-        if peers.iter().any(|peer| peer.sql_name == self.sql_name() && !peer.deleted) {
-            tracing::info!(cluster = %primary.cluster.key, database = name, "keeping a database that another MysqlDatabase names");
-            return Ok(());
-        }
         self.check()?;
         // `IF EXISTS` instead of a query, which would not show a database on which Baton has no privileges.
         primary.change(&Statement::new(format!("DROP DATABASE IF EXISTS {}", identifier(&name)), needs())).await
@@ -89,7 +84,7 @@ fn needs() -> Needs {
 }
 
 /// Returns the default character set and collation of the database, if it exists.
-async fn read(primary: &mut Primary, name: &str) -> Result<Option<[String; 2]>, Problem> {
+pub(super) async fn read(primary: &mut Primary, name: &str) -> Result<Option<[String; 2]>, Problem> {
     let query = format!(
         "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
          WHERE LOWER(SCHEMA_NAME) = LOWER({})",

@@ -198,6 +198,14 @@ pub(super) fn refused(held: &Grants) -> Option<String> {
     })
 }
 
+/// Describes the first privilege in `held` that `wanted` lacks.
+pub(super) fn beyond(held: &Grants, wanted: &Grants) -> Option<String> {
+    held.iter().find_map(|(level, privileges)| {
+        let extra = privileges.iter().find(|it| wanted.get(level).is_none_or(|all| !all.contains(*it)))?;
+        Some(level.clause(std::iter::once(extra)))
+    })
+}
+
 /// Returns the statements that grant what is missing and then revoke what is extra. A privilege that moves to another
 /// level is therefore never absent.
 pub(super) fn changes(account: &str, held: &Grants, wanted: &Grants) -> Vec<Statement> {

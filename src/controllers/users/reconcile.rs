@@ -13,7 +13,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::{RECHECK, primary::Primary, problem::Problem, stored::Stored};
+use super::{RECHECK, primary::Primary, problem::Problem, secret, stored::Stored};
 use crate::{
     api::{MysqlCluster, mysql_user::Origin},
     controllers::optional_kinds::Events,
@@ -52,6 +52,10 @@ pub(super) trait Managed:
     fn drops(&self, origin: Origin) -> bool;
     /// Refuses a spec that is invalid for every cluster.
     fn check(&self) -> Result<(), Problem>;
+    /// Returns the name of the Secret with the password, and the user name that the password is for.
+    fn secret(&self) -> Option<(String, String)> {
+        None
+    }
     /// Makes the primary match the spec, and returns the message of the `Ready` condition.
     fn apply(
         stored: &mut Stored<Self>,
@@ -59,7 +63,11 @@ pub(super) trait Managed:
         peers: &[Peer],
     ) -> impl Future<Output = Result<String, Problem>> + Send;
     /// Drops the account or database, if it exists.
-    fn remove(&self, primary: &mut Primary, peers: &[Peer]) -> impl Future<Output = Result<(), Problem>> + Send;
+    fn remove(&self, primary: &mut Primary) -> impl Future<Output = Result<(), Problem>> + Send;
+    /// Prepares the deletion of an object whose account or database another object has taken over.
+    fn pass_to(&self, _heir: &Self, _: &Client) -> impl Future<Output = Result<(), Problem>> + Send {
+        async { Ok(()) }
+    }
     /// Prepares the deletion of an object whose account or database is retained.
     fn retain(&self, _: &Client) -> impl Future<Output = Result<(), Problem>> + Send {
         async { Ok(()) }
@@ -79,7 +87,7 @@ pub(super) struct Peer {
     pub(super) sql_name: String,
     /// Whether the object has a `status.origin`.
     pub(super) manages: bool,
-    pub(super) deleted: bool,
+    deleted: bool,
     name: String,
     created: Option<Time>,
 }
@@ -111,6 +119,23 @@ impl<K: Managed> Context<K> {
                 && other.meta().name != object.meta().name
         };
         cached.iter().filter_map(|other| other.0.as_ref().ok()).filter(is_peer).map(Peer::of).collect()
+    }
+
+    /// Refuses an object whose Secret is used for another user name, in any cluster of the namespace, by an object that
+    /// already manages its account or is older.
+    fn check_secret(&self, object: &K) -> Result<(), Problem> {
+        let Some((name, user)) = object.secret() else { return Ok(()) };
+        let rank = |object: &K| (object.origin().is_none(), object.creation_timestamp(), object.name_any());
+        let is_earlier = |other: &&K| {
+            other.meta().namespace == object.meta().namespace
+                && other.meta().name != object.meta().name
+                && other.secret().is_some_and(|theirs| theirs.0 == name && theirs.1 != user)
+                && rank(other) < rank(object)
+        };
+        let cached = self.store.state();
+        let earlier =
+            cached.iter().filter_map(|other| other.0.as_ref().ok()).filter(is_earlier).min_by_key(|it| rank(it));
+        earlier.map_or(Ok(()), |other| Err(secret::conflict(&name, &format!("{} {}", K::kind(&()), other.name_any()))))
     }
 
     async fn primary(&self, key: &ClusterKey) -> Result<Primary, Problem> {
@@ -169,32 +194,61 @@ async fn apply<K: Managed>(stored: &mut Stored<K>, key: &ClusterKey, context: &C
             format!("the older {kind} {name} also names {sql_name}, so this one has no effect; delete one of the two");
         return Err(Problem::stalled("Duplicate", message));
     }
+    context.check_secret(&stored.object)?;
+    stored.has_heir = heir(&stored.object.sql_name(), &peers).is_some();
     let mut primary = context.primary(key).await?;
     let result = K::apply(stored, &mut primary, &peers).await;
     primary.close().await;
     result
 }
 
-/// Drops the account or database of a deleted object, unless it is retained or belongs to another object.
+/// Passes the account or database of a deleted object to another object that names it, so that renaming an object loses
+/// nothing. Otherwise drops it, unless it is retained.
 async fn finalize<K: Managed>(stored: &Stored<K>, key: &ClusterKey, context: &Context<K>) -> Result<(), Problem> {
     let (object, peers) = (&stored.object, context.peers(&stored.object));
     let Some(origin) = object.origin() else { return Ok(()) };
+    let own = Peer::of(object);
+    let is_duplicate = older(&own, &peers).is_some();
+    let passed = match heir(&own.sql_name, &peers).filter(|_| !is_duplicate) {
+        Some(heir) => pass_on(stored, origin, &key.namespace, &heir.name).await?,
+        None => false,
+    };
     if !object.drops(origin) {
         return object.retain(&stored.client).await;
     }
-    if older(&Peer::of(object), &peers).is_some() || is_gone(&stored.client, key).await? {
+    if passed || is_duplicate || is_gone(&stored.client, key).await? {
         return Ok(());
     }
     let mut primary = context.primary(key).await?;
-    let result = object.remove(&mut primary, &peers).await;
+    let result = object.remove(&mut primary).await;
     primary.close().await;
     result
 }
 
-/// Returns the object that wins against `own`, if there is one.
+/// Makes the object `name` manage the account or database of `stored`. Returns false if that object is being deleted too.
+async fn pass_on<K: Managed>(stored: &Stored<K>, origin: Origin, namespace: &str, name: &str) -> Result<bool, Problem> {
+    let (object, client) = (&stored.object, &stored.client);
+    let is_heir = |heir: &K| {
+        heir.meta().deletion_timestamp.is_none()
+            && (heir.cluster_name(), heir.sql_name()) == (object.cluster_name(), object.sql_name())
+    };
+    let heir = Stored::<K>::read(client, namespace, name).await?;
+    let Some(mut heir) = heir.filter(|heir| is_heir(&heir.object)) else { return Ok(false) };
+    // An account that was to be retained counts as adopted, so that the heir's default does not drop it.
+    heir.manage(if object.drops(origin) { origin } else { Origin::Adopted }).await?;
+    object.pass_to(&heir.object, client).await?;
+    Ok(true)
+}
+
+/// Returns the object that takes precedence over `own` for the same account or database, if there is one.
 fn older<'a>(own: &Peer, peers: &'a [Peer]) -> Option<&'a Peer> {
     let rivals = peers.iter().filter(|peer| peer.sql_name == own.sql_name && peer.rank() < own.rank());
     rivals.min_by_key(|peer| peer.rank())
+}
+
+/// Returns the object that takes over the account or database `sql_name` when its present object is deleted.
+fn heir<'a>(sql_name: &str, peers: &'a [Peer]) -> Option<&'a Peer> {
+    peers.iter().filter(|peer| peer.sql_name == sql_name && !peer.deleted).min_by_key(|peer| peer.rank())
 }
 
 /// Checks whether the cluster is deleted or being deleted. Asks the API server, because the cache is empty at first.

@@ -10,7 +10,7 @@ use kube::{
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{password, primary::Primary, problem::Problem, sql::is_system_schema, user::user_name};
+use super::{password, primary::Primary, problem::Problem, reconcile::Managed, sql::is_system_schema, user::user_name};
 use crate::{
     api::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
     k8s::deadline::call,
@@ -66,6 +66,9 @@ pub(super) async fn ensure(
 ) -> Result<Credentials, Problem> {
     let (api, name) = (api(client, user), name(user));
     let found = call("read the Secret", api.get_opt(&name)).await?;
+    if let Some(owner) = found.as_ref().and_then(|secret| other_account(secret, user)) {
+        return Err(conflict(&name, &owner));
+    }
     let stored = found.as_ref().map(|secret| stored_password(&name, secret)).transpose()?.flatten();
     if found.as_ref().is_some_and(|secret| !is_generated(secret, user)) {
         let message = format!("Secret {name} has no password; set its key password, or choose another spec.secretName");
@@ -89,6 +92,61 @@ pub(super) async fn ensure(
         Some(_) => {}
     }
     Ok(Credentials { password, generated: true })
+}
+
+/// Returns the problem that the Secret `name` belongs to `owner`.
+pub(super) fn conflict(name: &str, owner: &str) -> Problem {
+    let message = format!("Secret {name} belongs to {owner}; set spec.secretName to another name");
+    Problem::stalled("SecretConflict", message)
+}
+
+/// Describes the owner of a Secret that is not meant for the account of `user`. Accounts with the same user name may share
+/// a Secret, unless Baton has generated it for another cluster.
+fn other_account(secret: &Secret, user: &MysqlUser) -> Option<String> {
+    if is_generated(secret, user) {
+        return None;
+    }
+    let generated_for = secret.annotations().get(ANNOTATION_USER);
+    let cluster = secret.labels().get(LABEL_CLUSTER);
+    let is_managed = secret.labels().get("app.kubernetes.io/managed-by").is_some_and(|by| by == "baton");
+    let username = secret.data.as_ref().and_then(|data| data.get("username"));
+    let username = username.map(|bytes| String::from_utf8_lossy(&bytes.0).trim().to_owned());
+    match (generated_for, cluster) {
+        (None, Some(cluster)) if is_managed => Some(format!("MysqlCluster {cluster}")),
+        (Some(other), Some(cluster)) if *cluster != user.spec.cluster_name => {
+            Some(format!("MysqlUser {other} of MysqlCluster {cluster}"))
+        }
+        // The message does not quote the key, because users who can read the status may not read the Secret.
+        _ if username.is_some_and(|name| !name.is_empty() && name != user_name(user)) => {
+            Some("another account, according to its key username".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// Gives the generated password of `user` to `heir`, which takes over the account, so that its clients keep working. A
+/// Secret that a user has created is left alone, and is not copied: the author of `heir` may not be allowed to read it.
+pub(super) async fn pass_on(client: &Client, user: &MysqlUser, heir: &MysqlUser) -> Result<(), Problem> {
+    let (api, own, heirs) = (api(client, user), name(user), name(heir));
+    let found = call("read the Secret", api.get_opt(&own)).await?;
+    let Some(mut secret) = found.filter(|secret| is_generated(secret, user)) else { return Ok(()) };
+    if own != heirs {
+        let metadata = ObjectMeta { name: Some(heirs.clone()), ..ObjectMeta::default() };
+        let data = secret.data.into_iter().flatten().filter(|(key, _)| KEYS.contains(&key.as_str()));
+        secret = Secret { metadata, data: Some(data.collect()), ..Secret::default() };
+    }
+    secret.annotations_mut().insert(ANNOTATION_USER.to_owned(), heir.name_any());
+    secret.labels_mut().insert(LABEL_CLUSTER.to_owned(), heir.spec.cluster_name.clone());
+    set_owner(&mut secret, heir, heir.origin().is_some_and(|origin| heir.drops(origin)));
+    let written = if own == heirs {
+        call("update the Secret", api.replace(&heirs, &params(), &secret)).await
+    } else {
+        call("create the Secret", api.create(&params(), &secret)).await
+    };
+    match written {
+        Err(error) if !error.is_already_exists() => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Removes the owner reference from a generated Secret, so that it outlives `user`.
@@ -160,4 +218,29 @@ fn content(user: &MysqlUser, password: &str, endpoint: &Endpoint) -> BTreeMap<St
     let values = texts.into_iter().map(|(key, text)| (key, text.map(str::as_bytes)));
     let values = values.chain([("ca.crt", endpoint.ca.as_deref())]);
     values.filter_map(|(key, value)| Some((key.to_owned(), ByteString(value?.to_vec())))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn secret_of_another_account_is_recognized() {
+        let user = json!({ "metadata": { "name": "app" }, "spec": { "clusterName": "shop" } });
+        let user: MysqlUser = serde_json::from_value(user).unwrap();
+        let is_foreign = |metadata: Value, username: &str| {
+            let data = [("username".to_owned(), ByteString(username.into()))].into();
+            let metadata = serde_json::from_value(metadata).unwrap();
+            other_account(&Secret { metadata, data: Some(data), ..Secret::default() }, &user).is_some()
+        };
+        let generated =
+            |user, cluster| json!({ "annotations": { ANNOTATION_USER: user }, "labels": { LABEL_CLUSTER: cluster } });
+        let of_instances = json!({ "labels": { LABEL_CLUSTER: "shop", "app.kubernetes.io/managed-by": "baton" } });
+        assert!(is_foreign(of_instances, "app") && is_foreign(json!({}), "baton"));
+        assert!(is_foreign(generated("etl", "shop"), "etl") && is_foreign(generated("other", "store"), "app"));
+        assert!(!is_foreign(json!({}), "app\n") && !is_foreign(json!({}), ""));
+        assert!(!is_foreign(generated("app", "shop"), "edited") && !is_foreign(generated("app-local", "shop"), "app"));
+    }
 }

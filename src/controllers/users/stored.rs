@@ -25,6 +25,8 @@ use crate::{
 pub(super) struct Stored<K> {
     pub(super) object: K,
     pub(super) client: Client,
+    /// Whether another object waits to take over the account or database.
+    pub(super) has_heir: bool,
     api: Api<Lean<K>>,
 }
 
@@ -33,7 +35,7 @@ impl<K: Managed> Stored<K> {
     pub(super) async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Self>, CallError> {
         let api: Api<Lean<K>> = lean(Api::namespaced(client.clone(), namespace));
         let object = call("read the object", api.get_opt(name)).await?;
-        Ok(object.map(|object| Self { object: object.0, client: client.clone(), api }))
+        Ok(object.map(|object| Self { object: object.0, client: client.clone(), has_heir: false, api }))
     }
 
     pub(super) fn has_finalizer(&self) -> bool {
@@ -53,10 +55,10 @@ impl<K: Managed> Stored<K> {
         Ok(())
     }
 
-    /// Records that this object manages its account or database, and adds the finalizer if that is dropped with it.
-    /// Both are persisted before the server is changed.
+    /// Records that this object manages its account or database, and adds the finalizer if that is dropped or
+    /// passed on when the object is deleted. Both are persisted before the server is changed.
     pub(super) async fn manage(&mut self, origin: Origin) -> Result<(), CallError> {
-        self.set_finalizer(self.object.drops(origin)).await?;
+        self.set_finalizer(self.object.drops(origin) || self.has_heir).await?;
         self.set_origin(Some(origin)).await
     }
 

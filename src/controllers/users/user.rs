@@ -1,5 +1,7 @@
 //! Reconciles a `MysqlUser`: reads the account, persists the Secret, and executes the planned statements.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, ResourceExt};
 use secrecy::{ExposeSecret, SecretString};
@@ -7,8 +9,9 @@ use serde_json::{Value, json};
 
 use super::{
     account::{self, Account},
+    database,
     grants::{self, Grants, Naming},
-    password,
+    inherited, password,
     plan::{self, Wanted},
     primary::Primary,
     problem::Problem,
@@ -60,6 +63,10 @@ impl Managed for MysqlUser {
         grants::wanted(&self.spec.grants, Naming::default()).map(drop)
     }
 
+    fn secret(&self) -> Option<(String, String)> {
+        Some((secret::name(self), user_name(self)))
+    }
+
     async fn apply(stored: &mut Stored<Self>, primary: &mut Primary, peers: &[Peer]) -> Result<String, Problem> {
         let user = stored.object.clone();
         check_cluster(&user, primary)?;
@@ -68,16 +75,25 @@ impl Managed for MysqlUser {
         }
         let (name, host) = (user_name(&user), host(&user));
         let (account, found) = (account_name(&name, &host), account::read(primary, &name, &host).await?);
+        let is_managed = |host: &str| peers.iter().any(|it| it.manages && it.sql_name == format!("{name}@{host}"));
         let origin = match user.origin() {
             Some(origin) => origin,
-            None => plan::admit(
-                &account,
-                user.spec.adopt,
-                found.as_ref(),
-                namesake(primary, &name, peers).await?.as_deref(),
-            )?,
+            None => {
+                let namesake = account::hosts(primary, &name).await?.into_iter().find(|host| !is_managed(host));
+                let namesake = namesake.map(|host| account_name(&name, &host));
+                plan::admit(&account, user.spec.adopt, found.as_ref(), namesake.as_deref())?
+            }
         };
         let grants = grants::wanted(&user.spec.grants, account::naming(primary).await?)?;
+        let sources = inherited::read(primary, &name, &host, is_managed).await?;
+        // An account that Baton already manages is reconciled first, so that a new password or a revocation takes effect.
+        let inherits = inherited::check_privileges(&account, &sources);
+        if found.is_none() || user.origin().is_none() {
+            inherits.clone()?;
+        }
+        if found.is_none() {
+            inherited::check_new(&account, &grants, &sources)?;
+        }
         let endpoint = Endpoint::of(primary);
         let credentials = secret::ensure(&stored.client, &user, &endpoint, user.drops(origin)).await?;
         let keep_s = user.spec.keep_old_password.map_or(0, |keep| keep.as_ms().div_ceil(1000));
@@ -92,7 +108,7 @@ impl Managed for MysqlUser {
         if found.is_none() {
             create(stored, primary, &wanted).await?;
         }
-        execute(primary, &statements).await?;
+        execute(primary, &statements).await.and(inherits)?;
         let notes = [
             (
                 credentials.generated && endpoint.host.is_none(),
@@ -101,14 +117,20 @@ impl Managed for MysqlUser {
             (keep_old_s < keep_s, "; spec.keepOldPassword has no effect before MySQL 8.0.14"),
             (found.is_some_and(|found| found.locked), "; the account is locked, which Baton does not change"),
         ];
-        let notes: String = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
+        let mut notes: String = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
+        let warnings = [missing_databases(&user, primary).await?, inherited::warning(&account, &grants, &sources)];
+        notes.extend(warnings.into_iter().flatten().map(|warning| format!("; warning: {warning}")));
         Ok(format!("account {account} has the password in Secret {}{notes}", secret::name(&user)))
     }
 
-    async fn remove(&self, primary: &mut Primary, _: &[Peer]) -> Result<(), Problem> {
+    async fn remove(&self, primary: &mut Primary) -> Result<(), Problem> {
         check_cluster(self, primary)?;
         let text = format!("DROP USER IF EXISTS {}", account_name(&user_name(self), &host(self)));
         primary.change(&Statement::new(text, plan::create_user())).await
+    }
+
+    async fn pass_to(&self, heir: &Self, client: &Client) -> Result<(), Problem> {
+        secret::pass_on(client, self, heir).await
     }
 
     async fn retain(&self, client: &Client) -> Result<(), Problem> {
@@ -145,11 +167,18 @@ fn check_cluster(user: &MysqlUser, primary: &Primary) -> Result<(), Problem> {
     if own.any(|account| account.user == name) { Err(reserved(user)) } else { Ok(()) }
 }
 
-/// Returns an account with this user name that no other `MysqlUser` manages.
-async fn namesake(primary: &mut Primary, name: &str, peers: &[Peer]) -> Result<Option<String>, Problem> {
-    let is_managed = |host: &str| peers.iter().any(|peer| peer.manages && peer.sql_name == format!("{name}@{host}"));
-    let hosts = account::hosts(primary, name).await?;
-    Ok(hosts.iter().find(|host| !is_managed(host)).map(|host| account_name(name, host)))
+/// Describes the databases in `spec.grants` that do not exist. MySQL accepts such a grant, so a misspelt name would go
+/// unnoticed.
+async fn missing_databases(user: &MysqlUser, primary: &mut Primary) -> Result<Option<String>, Problem> {
+    let named = user.spec.grants.iter().map(|grant| grant.database.as_str()).filter(|name| !name.contains('*'));
+    let (named, mut missing) = (named.collect::<BTreeSet<_>>(), Vec::new());
+    for name in named {
+        if database::read(primary, name).await?.is_none() {
+            missing.push(name);
+        }
+    }
+    Ok((!missing.is_empty())
+        .then(|| format!("spec.grants names a database that does not exist: {}", missing.join(", "))))
 }
 
 /// Checks whether `password` is the account's primary password. Hashes on another thread, so that no probe waits.

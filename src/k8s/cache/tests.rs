@@ -121,7 +121,8 @@ fn no_field_without_a_schema_is_kept_as_a_tree() {
     assert_eq!(found, ["MysqlCluster.spec.instances.config.*", "MysqlFleet.spec.template"], "add the field to `shape`");
 
     let (tree, owned) = (json!(vec![json!({ "": 0 }); 5000]), json!({ "f:a": many("f:", &json!({ "f:b": {} })) }));
-    let fields = json!({ "f:spec": owned, "f:status": owned, "f:metadata": { "f:annotations": owned, "f:labels": owned } });
+    let fields =
+        json!({ "f:spec": owned, "f:status": owned, "f:metadata": { "f:annotations": owned, "f:labels": owned } });
     let metadata = json!({ "managedFields": [{ "manager": "a", "fieldsV1": fields }] });
     let config = json!({ "a": tree, "b": { "c": tree }, "d": 1 });
     let spec = json!({ "instances": { "image": "i", "storage": { "size": "1Gi" }, "config": config } });

@@ -124,6 +124,25 @@ impl Event for InstancesBlocked<'_> {
     }
 }
 
+/// A value in the spec of a cluster with instances is valid, but is probably a mistake.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpecWarning<'a> {
+    pub(crate) cluster: &'a ClusterKey,
+    /// Position among the cluster's warnings. Events that differ only in their note are aggregated into one.
+    pub(crate) index: usize,
+    pub(crate) message: &'a str,
+}
+
+impl Event for SpecWarning<'_> {
+    fn emit(&self, _metrics: &Metrics) {
+        tracing::warn!(cluster = %self.cluster, detail = self.message, "the spec has a value that is probably a mistake");
+    }
+
+    fn kubernetes(&self) -> Vec<KubernetesEvent> {
+        vec![KubernetesEvent::new(EventType::Warning, "SpecWarning", &format!("Validate/{}", self.index), self.message)]
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

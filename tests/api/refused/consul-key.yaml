@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: spec.routing.consul.key
+# Refused by: rule
+# Message: with no slash at either end
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: spec.routing.consul.url
+# Refused by: rule
+# Message: such as http://consul:8500
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -9,7 +9,7 @@ spec:
     secretName: shop-baton
   servers:
   - host: db-1.example
-  failover: {export: {s3: {bucket: saved, secretName: shop-s3, prefix: /mysql}}}
+  failover: {export: {s3: {bucket: saved, secretName: shop-s3, prefix: //mysql}}}
 ---
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
@@ -20,7 +20,7 @@ spec:
     secretName: shop-baton
   servers:
   - host: db-1.example
-  failover: {export: {s3: {bucket: saved, secretName: shop-s3, prefix: mysql/}}}
+  failover: {export: {s3: {bucket: saved, secretName: shop-s3, prefix: /}}}
 ---
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster

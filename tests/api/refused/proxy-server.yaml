@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: spec.routing.proxies
+# Refused by: rule
+# Message: must be BACKEND/SERVER
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: spec.routing.primaryService
+# Refused by: rule
+# Message: must be the name of a Service: lower-case
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

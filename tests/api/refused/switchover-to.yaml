@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: spec.to
+# Refused by: rule
+# Message: must be an address with a port
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlSwitchover
 metadata:

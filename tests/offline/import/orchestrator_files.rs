@@ -108,6 +108,19 @@ fn the_report_explains_aliases_that_do_not_work() {
 }
 
 #[test]
+fn seeds_with_long_host_names_get_valid_and_different_names() {
+    let seeds =
+        ["a", "b"].map(|end| format!("orders-production.cluster-c9akciq32.eu-central-1.rds.example.{end}:3307"));
+    let imported = from_orchestrator(&json!({ "DiscoverySeeds": seeds }).to_string(), None).unwrap();
+    let objects = manifest::values(&imported.objects).unwrap();
+    let clusters: Vec<_> = objects.iter().filter(|object| object["kind"] == "MysqlCluster").collect();
+    assert_eq!(clusters.len(), 2);
+    for cluster in clusters {
+        assert_eq!(crate::schema::broken(cluster, None), [""; 0]);
+    }
+}
+
+#[test]
 fn the_report_asks_for_a_replication_account() {
     assert!(rendered(&recovered(json!({}))).contains("Secret shop-baton-mysql has replication-username"));
 }

@@ -37,6 +37,15 @@ fn manifests_go_to_stdout_and_the_report_to_stderr_or_a_file() {
 }
 
 #[test]
+fn any_file_name_gives_a_valid_cluster_name() {
+    let folder = Folder::new().unwrap();
+    let path = folder.path().join("_app1 (copy).cnf");
+    fs::write(&path, "[server1]\nhostname=db-1\n").unwrap();
+    let (code, manifests, report) = import(&["mha", path.to_str().unwrap()], "");
+    assert!(code == Some(0) && manifests.contains("name: app1--copy\n"), "{manifests}{report}");
+}
+
+#[test]
 fn failed_import_prints_reasons_and_no_manifests() {
     for (arguments, text, reason) in [
         (["orchestrator", "-"].as_slice(), FILE, "error: the configuration file defines no cluster; pass --cluster"),

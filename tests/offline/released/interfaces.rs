@@ -36,6 +36,15 @@ fn narrowed(at: &str, then: &Value, now: &Value) -> Vec<String> {
                 true
             }
             "enum" => !old.is_null() && items(old).iter().all(|value| items(new).contains(value)),
+            // A pattern may be removed, or get further alternatives before it.
+            "pattern" => new
+                .as_str()
+                .is_none_or(|new| old.as_str().is_some_and(|old| new == old || new.ends_with(&format!("|{old}")))),
+            "nullable" => old != true || new == true,
+            // A quantity may lose its type, so that it can be a fraction. Its `not` refuses neither numbers nor strings.
+            "x-kubernetes-int-or-string" | "x-kubernetes-preserve-unknown-fields" | "not" if old != new => {
+                then["x-kubernetes-int-or-string"] == true && now["x-kubernetes-preserve-unknown-fields"] == true
+            }
             "required" => items(new).iter().all(|name| items(old).contains(name)),
             _ => old == new,
         };

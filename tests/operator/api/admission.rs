@@ -1,7 +1,7 @@
 //! Tests the chart's RBAC and admission policies. A user must not be able to make Baton use an object that the user
 //! cannot access directly.
 
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use baton::testing::{folder::Folder, kubernetes::Kubernetes, process::run, topology::eventually};
 use kube::{
@@ -18,7 +18,7 @@ const FLEET: &str = "MysqlFleet";
 /// permissions:
 ///
 /// - `editor`: none.
-/// - `limited`: get objects named `own`, and create Jobs.
+/// - `limited`: get objects named `own` or `shop-operator`, and create Jobs.
 /// - `viewer`: get all objects that a spec can reference.
 /// - `owner`: get all objects that a spec can reference, and create Jobs.
 struct Installation {
@@ -56,7 +56,7 @@ impl Installation {
     }
 
     async fn grant_roles(&self) {
-        let resources = ["secrets", "configmaps", "serviceaccounts", "persistentvolumeclaims"];
+        let resources = ["secrets", "configmaps", "serviceaccounts", "persistentvolumeclaims", "podtemplates"];
         let get = |names: &[&str]| json!({ "apiGroups": [""], "resources": resources, "verbs": ["get"], "resourceNames": names });
         let jobs = json!({ "apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["create"] });
         let client = super::setup::client().await;
@@ -73,7 +73,7 @@ impl Installation {
         };
         for (user, rules) in [
             ("editor", json!([])),
-            ("limited", json!([get(&["own"]), jobs])),
+            ("limited", json!([get(&["own", "shop-operator"]), jobs])),
             ("viewer", json!([get(&[])])),
             ("owner", json!([get(&[]), jobs])),
         ] {
@@ -171,12 +171,79 @@ fn references(name: &str) -> Vec<(&'static str, Value)> {
         ("secrets", hooks("http", json!({ "url": "http://hook.invalid", "secretName": name }))),
         ("secrets", hooks("sql", json!({ "statement": "DO 1", "secretName": name }))),
         ("secrets", hooks("dns", json!({ "rfc2136": dns }))),
+        ("podtemplates", hooks("podTemplateName", json!(name))),
         ("serviceaccounts", job("serviceAccountName", json!(name))),
         ("secrets", env("secretKeyRef")),
         ("configmaps", env("configMapKeyRef")),
         ("secrets", job("envFrom", json!([{ "secretRef": { "name": name } }]))),
         ("configmaps", job("envFrom", json!([{ "configMapRef": { "name": name } }]))),
     ]
+}
+
+/// Like [`references`], for instances and repositories.
+fn references_of_pods(name: &str) -> Vec<(&'static str, Value)> {
+    let instances = |more| json!({ "instances": merged(json!({ "image": "i", "storage": { "size": "1Gi" } }), more) });
+    let volume = |more| merged(json!({ "volume": { "claimName": "own" } }), more);
+    let repositories = [
+        ("secrets", json!({ "s3": { "bucket": "bucket", "secretName": name } })),
+        ("secrets", json!({ "gcs": { "bucket": "bucket", "secretName": name } })),
+        ("secrets", json!({ "azure": { "account": "account", "container": "container", "secretName": name } })),
+        ("secrets", volume(json!({ "encryption": { "secretName": name } }))),
+        ("persistentvolumeclaims", json!({ "volume": { "claimName": name } })),
+        ("serviceaccounts", volume(json!({ "serviceAccountName": name }))),
+    ];
+    let mut all = vec![
+        ("podtemplates", instances(json!({ "podTemplateName": name }))),
+        ("secrets", instances(json!({ "certificateSecretName": name }))),
+    ];
+    for field in ["backup", "restore"] {
+        all.extend(
+            repositories.iter().map(|(resource, it)| (*resource, merged(instances(json!({})), json!({ field: it })))),
+        );
+    }
+    all
+}
+
+/// Collects the paths of the fields in a schema whose names suggest that they name an object.
+fn naming_fields(schema: &Value, path: &str, found: &mut BTreeSet<String>) {
+    if schema["type"] == "string" && (path.ends_with("Name") || path.ends_with("Ref.name")) {
+        found.insert(path.to_owned());
+    }
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        naming_fields(field, &format!("{path}.{name}"), found);
+    }
+    ["items", "additionalProperties"]
+        .iter()
+        .filter_map(|key| schema.get(key))
+        .for_each(|it| naming_fields(it, path, found));
+}
+
+/// Collects the paths at which `value` has the text `other`.
+fn paths_of_other(value: &Value, path: &str, found: &mut BTreeSet<String>) {
+    found.extend((value == "other").then(|| path.to_owned()));
+    value.as_array().into_iter().flatten().for_each(|item| paths_of_other(item, path, found));
+    for (name, field) in value.as_object().into_iter().flatten() {
+        paths_of_other(field, &format!("{path}.{name}"), found);
+    }
+}
+
+#[test]
+fn every_reference_in_the_crds_is_tested_against_the_policies() {
+    let mut declared = BTreeSet::new();
+    for crd in baton::api::crds::definitions().unwrap() {
+        let schema = json!(crd.spec.versions[0].schema);
+        naming_fields(&schema["openAPIV3Schema"]["properties"]["spec"], &crd.spec.names.kind, &mut declared);
+    }
+    // Baton's own clusters, StorageClasses, and parts of a hook's pod.
+    let no_access = [".clusterName", ".className", ".containerName", ".volumeName"];
+    declared.retain(|path| !no_access.iter().any(|end| path.ends_with(end)));
+    // These have their own cases, here and in `admission_instances`.
+    let others = ["MysqlFleet.source.http.secretName", "MysqlFleet.source.sql.secretName", "MysqlUser.secretName"];
+    let mut tested: BTreeSet<_> = others.map(str::to_owned).into();
+    for (_, part) in references("other").into_iter().chain(references_of_pods("other")) {
+        paths_of_other(&part, CLUSTER, &mut tested);
+    }
+    assert_eq!(declared, tested);
 }
 
 #[tokio::test]
@@ -193,6 +260,10 @@ async fn author_needs_access_to_every_referenced_object() {
             chart.accepts("limited", kind, &own).await;
             chart.accepts("owner", kind, &other).await;
         }
+    }
+    for ((resource, other), (_, own)) in references_of_pods("other").into_iter().zip(references_of_pods("own")) {
+        chart.refuses("limited", CLUSTER, &json!({ "spec": other }), &format!("{resource}/other on your behalf")).await;
+        chart.accepts("limited", CLUSTER, &json!({ "spec": own })).await;
     }
     for (kind, field, value) in [("http", "url", "http://cmdb.invalid"), ("sql", "query", "SELECT 1")] {
         let source =

@@ -165,6 +165,25 @@ async fn changing_instances_requires_permission_to_create_pods_but_scaling_does_
 }
 
 #[tokio::test]
+async fn built_in_roles_edit_and_admin_can_use_a_pod_template() {
+    let chart = Release::new("built-in").await;
+    let template = json!({ "apiVersion": "v1", "kind": "PodTemplate", "metadata": { "name": "pods" },
+        "template": { "spec": { "containers": [{ "name": "mysql", "image": "mysql" }] } } });
+    std::fs::write(chart.path("template.json"), template.to_string()).unwrap();
+    let create =
+        |user: &str| chart.kubectl(&format!("create --dry-run=server --as={user} -f {}", chart.path("template.json")));
+    let backup = json!({ "backup": { "volume": { "claimName": "data" }, "serviceAccountName": "cloud" } });
+    let spec = with(instances(json!({ "podTemplateName": "pods", "certificateSecretName": "tls" })), backup);
+    for (role, user) in [("edit", "developer"), ("admin", "lead")] {
+        chart.bind("clusterrole", role, user);
+        let allowed = async || Ok(chart.apply(user, CLUSTER, &spec, "server").is_ok());
+        eventually("the chart's roles are aggregated", DEADLINE, allowed).await.unwrap();
+        create(user).unwrap();
+    }
+    assert!(create("editor").is_err_and(|error| error.contains("forbidden")), "baton-edit alone must not allow it");
+}
+
+#[tokio::test]
 async fn generated_account_is_protected_like_a_named_one() {
     let chart = Release::new("generated").await;
     let stopped = instances(json!({ "stopped": true }));

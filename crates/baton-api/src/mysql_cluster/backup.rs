@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use super::instances::Resources;
-use crate::{common::Duration, quantity::Quantity};
+use crate::{common::Duration, quantity::Quantity, storage_names};
 
 /// Type of the condition that is true when a current backup exists.
 pub const BACKED_UP: &str = "BackedUp";
@@ -89,21 +89,26 @@ pub struct Repository {
 }
 
 const NAME: &str = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
-const BUCKET: &str = r"^[a-z0-9][-a-z0-9._]*[a-z0-9]$";
-const PREFIX: &str = r"^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$";
-const ENDPOINT: &str = r"^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$";
+const CONTAINER: &str = r"^[a-z0-9][-a-z0-9._]*[a-z0-9]$";
 
 /// Location and credentials of an S3 bucket.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct S3 {
     /// Name of an existing bucket.
-    #[schemars(length(min = 3, max = 63), regex(pattern = BUCKET))]
+    #[serde(deserialize_with = "storage_names::bucket")]
+    #[schemars(length(min = 3, max = 63))]
+    #[x_kube(validation = storage_names::S3_BUCKET)]
     pub bucket: String,
 
     /// URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 300), regex(pattern = ENDPOINT))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
+    #[schemars(length(min = 1, max = 300))]
+    #[x_kube(validation = storage_names::ENDPOINT)]
     pub endpoint: Option<String>,
 
     /// Region of the bucket. Default: us-east-1.
@@ -112,8 +117,13 @@ pub struct S3 {
     pub region: Option<String>,
 
     /// Prefix of the object keys, for example mysql/shop. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512), regex(pattern = PREFIX))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 
     /// Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
@@ -128,12 +138,19 @@ pub struct S3 {
 #[serde(rename_all = "camelCase")]
 pub struct Gcs {
     /// Name of an existing bucket.
-    #[schemars(length(min = 3, max = 222), regex(pattern = BUCKET))]
+    #[serde(deserialize_with = "storage_names::bucket")]
+    #[schemars(length(min = 3, max = 222))]
+    #[x_kube(validation = storage_names::GCS_BUCKET)]
     pub bucket: String,
 
     /// Prefix of the object names, for example mysql/shop. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512), regex(pattern = PREFIX))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 
     /// Name of a Secret in this namespace with the key service-account.json. Default: workload identity.
@@ -151,12 +168,17 @@ pub struct Azure {
     pub account: String,
 
     /// Name of an existing container.
-    #[schemars(length(min = 3, max = 63), regex(pattern = BUCKET))]
+    #[schemars(length(min = 3, max = 63), regex(pattern = CONTAINER))]
     pub container: String,
 
     /// Prefix of the blob names, for example mysql/shop. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512), regex(pattern = PREFIX))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 
     /// Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity.
@@ -175,8 +197,13 @@ pub struct Volume {
     pub claim_name: String,
 
     /// Directory on the volume, for example mysql/shop. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512), regex(pattern = PREFIX))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 }
 

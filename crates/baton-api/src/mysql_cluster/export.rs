@@ -3,6 +3,8 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::storage_names;
+
 /// Destination for exported errant transactions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
@@ -25,15 +27,20 @@ pub struct Export {
 #[serde(rename_all = "camelCase")]
 pub struct S3Export {
     /// Name of an existing bucket.
+    #[serde(deserialize_with = "storage_names::bucket")]
     #[schemars(length(min = 3, max = 63))]
-    #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')", "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots"))]
+    #[x_kube(validation = ("self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')", "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots; put a path into prefix"))]
     pub bucket: String,
 
     /// URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
     /// unencrypted. Default: AWS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
     #[schemars(length(min = 1, max = 300))]
-    #[x_kube(validation = ("self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\\\[[0-9a-fA-F:.]+\\\\])(:[0-9]{1,5})?$')", "export.s3.endpoint must be a URL like https://host:port, without a path"))]
+    #[x_kube(validation = (storage_names::ENDPOINT.0, "export.s3.endpoint must be a URL like https://host:port, without a path"))]
     pub endpoint: Option<String>,
 
     /// Region of the bucket. Default: us-east-1.
@@ -43,9 +50,13 @@ pub struct S3Export {
     pub region: String,
 
     /// Prefix of the object keys, for example mysql/shop. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "storage_names::without_outer_slashes"
+    )]
     #[schemars(length(min = 1, max = 512))]
-    #[x_kube(validation = ("self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')", "export.s3.prefix must be path segments of letters, digits and _ . = -, separated by /"))]
+    #[x_kube(validation = (storage_names::PREFIX.0, "export.s3.prefix must be path segments of letters, digits and _ . = -, separated by /"))]
     pub prefix: Option<String>,
 
     /// Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:

@@ -79,12 +79,13 @@ fn replace_after() -> Duration {
     Duration::from_ms(30 * 60_000)
 }
 
-/// Values have no type, because YAML reads `500` as a number and `ON` as a boolean.
+/// Values have no type, because YAML reads `500` as a number and `ON` as a boolean. They are nullable, because the
+/// API server would silently drop an option without a value, and the operator could not warn about it.
 fn config_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 256,
-        "additionalProperties": { "x-kubernetes-preserve-unknown-fields": true },
+        "additionalProperties": { "x-kubernetes-preserve-unknown-fields": true, "nullable": true },
     })
 }
 
@@ -125,15 +126,15 @@ pub enum WhenDeleted {
 /// Resource requests and limits of the MySQL container.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 pub struct Resources {
-    /// Requests by resource name, for example cpu: 2.
+    /// Requests by resource name, for example cpu: 0.5.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 16))]
+    #[schemars(schema_with = "crate::quantity::resources_schema")]
     pub requests: BTreeMap<String, Quantity>,
 
     /// Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
     /// follows the memory limit, or else the memory request.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 16))]
+    #[schemars(schema_with = "crate::quantity::resources_schema")]
     pub limits: BTreeMap<String, Quantity>,
 }
 

@@ -39,7 +39,7 @@ pub(in crate::cli::plugin) struct Restore {
     /// Name of the new MysqlCluster.
     new_name: String,
     /// Restore to this time, for example 2027-01-05T09:30:00Z. Default: the end of the archive.
-    #[arg(long, group = "to")]
+    #[arg(long, group = "to", value_parser = super::time::parse)]
     time: Option<Timestamp>,
     /// Restore to just before this transaction, as find-drop prints it.
     #[arg(long, group = "to", value_name = "GTID")]
