@@ -18,6 +18,7 @@ pub mod maintenance;
 pub mod output;
 pub mod pause;
 mod reader;
+pub(crate) mod recover;
 mod redact;
 pub mod report;
 mod resolve;

@@ -19,7 +19,7 @@ use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
     Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, backup, doctor, explain, failover, history,
-    logs, maintenance, pause, report, restore, rollout, simulate, sql, status, switchover, topology,
+    logs, maintenance, pause, recover, report, restore, rollout, simulate, sql, status, switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -89,6 +89,7 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Doctor { cluster, print } => doctor::run(session, cluster.as_deref(), print.output()).await,
         Command::Switchover(args) => switchover::run(session, &args.into()).await,
         Command::Failover(args) => failover::run(session, &args.into()).await,
+        Command::Recover(args) => Box::pin(recover::run(session, &args.into())).await,
         Command::Sql(args) => Err(exec(sql::kubectl(&session.access, target, &args.into()).await?)),
         Command::Backup(args) => backup::run(session, &args.into()).await,
         Command::Restore(args) => restore::run(session, &args.into()).await,

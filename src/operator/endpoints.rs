@@ -128,6 +128,7 @@ mod tests {
             "/clusters/{namespace}/{name}/live/{uid}",
             "/clusters/{namespace}/{name}/primary/{server}",
             "/clusters/{namespace}/{name}/recording/{uid}",
+            "/clusters/{namespace}/{name}/recover/{uid}",
             "/clusters/{namespace}/{name}/replica/{server}",
             "/healthz",
             "/metrics",

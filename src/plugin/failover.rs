@@ -97,7 +97,12 @@ fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, go
     format!("{warning}\nForce a failover of {name} from {} to {}?", pods.label(primary), pods.label(to))
 }
 
-fn object(args: &FailoverArgs, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
+pub(super) fn object(
+    args: &FailoverArgs,
+    candidate: Option<String>,
+    gone_servers: Vec<String>,
+    user: &str,
+) -> MysqlFailover {
     let reason = Some(record::reason(&args.reason, user));
     let spec = MysqlFailoverSpec {
         cluster_name: args.cluster.clone(),
@@ -113,7 +118,12 @@ fn object(args: &FailoverArgs, candidate: Option<String>, gone_servers: Vec<Stri
     object
 }
 
-async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, PluginError> {
+pub(super) async fn poll(
+    access: &Access,
+    name: &str,
+    pods: &PodNames,
+    now: fn() -> Timestamp,
+) -> Result<Progress, PluginError> {
     Ok(progress(&access.get(name).await?, now()).named(pods))
 }
 

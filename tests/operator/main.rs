@@ -33,6 +33,7 @@ mod platform;
 mod prediction;
 mod quarantine;
 mod rebuild;
+mod recover;
 mod recreated;
 mod released;
 mod replication;

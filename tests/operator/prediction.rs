@@ -12,7 +12,7 @@ const NODE: &[&str] =
     &["-n", "default", "get", "endpointslices", "kubernetes", "-o", "jsonpath={.endpoints[0].addresses[0]}"];
 
 /// Creates a pod object that represents the operator process, with an address at which that process listens.
-async fn pod(fixture: &Fixture) {
+pub async fn pod(fixture: &Fixture) {
     let labels = json!({ "app.kubernetes.io/name": "baton", "app.kubernetes.io/component": "operator" });
     let port = fixture.health.rsplit_once(':').unwrap().1.parse::<u16>().unwrap();
     let container =

@@ -66,5 +66,8 @@ pub const LABEL_ON_DELETION: &str = "mysql.baton.dev/on-deletion";
 pub const ANNOTATION_ACKNOWLEDGED_BY: &str = "mysql.baton.dev/acknowledged-by";
 /// Annotation on a `MysqlFailover`: the comment given with the acknowledgment.
 pub const ANNOTATION_ACKNOWLEDGED_COMMENT: &str = "mysql.baton.dev/acknowledged-comment";
+/// Annotation on a forced `MysqlFailover` that makes it a guided recovery: the GTID set whose loss the user accepts.
+/// An empty value accepts no loss.
+pub const ANNOTATION_ACCEPT_LOSS: &str = "mysql.baton.dev/accept-loss";
 /// Annotation on a `MysqlCluster`: free text with the user, time and reason of the latest pause or resume.
 pub const ANNOTATION_PAUSE: &str = "mysql.baton.dev/pause";

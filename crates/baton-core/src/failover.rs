@@ -5,6 +5,8 @@
 pub mod candidate;
 pub mod cooldown;
 pub mod executor_lease;
+#[doc(hidden)]
+pub mod guided;
 pub mod hook;
 pub mod recovery;
 pub mod reopen;

@@ -6,6 +6,7 @@
 
 mod channels;
 mod failover;
+mod guided;
 mod history;
 mod housekeeping;
 mod job;
@@ -69,6 +70,8 @@ enum Completion {
     Members(Membership, Result<(), JournalError>),
     /// Result of taking over or recreating the MysqlFailover record of an unfinished recovery.
     Claim(Result<Box<Recovery>, JournalError>),
+    /// Result of ending the MysqlFailover record that a guided recovery has superseded.
+    Superseded(Result<Box<Recovery>, JournalError>),
     /// Result of reading all MysqlFailover records because none was known for this epoch. Includes the epoch's record
     /// if the list omitted it and it was fetched by name.
     Read(Epoch, Result<Box<(History, Option<Recovery>)>, JournalError>),
@@ -291,6 +294,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         match until {
             None => self.stand_by(),
+            Some(_) if self.answer_guided_request(now) => {}
             Some(_) if self.recovery.is_running() => self.refuse_during_recovery(now),
             Some(until) => self.lead(now, until, next, outlook, postponed, members),
         }
@@ -396,6 +400,7 @@ impl<W: ClusterPorts> Cluster<W> {
             Completion::Members(to, result) => self.members_written(to, result),
             Completion::Action(addr, backoff, result) => self.action_finished(now, &addr, backoff, result),
             Completion::Claim(result) => self.claim_finished(now, result),
+            Completion::Superseded(result) => self.superseded_record_ended(result),
             Completion::Read(epoch, result) => self.records_read(now, epoch, result),
             Completion::Refused(request, reason, result) => self.refusal_persisted(&request, &reason, result),
             Completion::Checked(request, result) => self.checks_persisted(&request, *result),

@@ -7,6 +7,7 @@ use baton_core::{
     failover::recovery::{
         Cause, blocked_reason,
         machine::{Effect, Event, Gate, Machine},
+        without_remedy,
     },
     model::{
         action::{Action, ActionError},
@@ -65,7 +66,7 @@ pub(super) fn predict_promotion(
         due.extend(machine.step(gate(now), event));
     }
     let message = &machine.record().message;
-    Err(blocked_reason(message).unwrap_or(message).to_owned())
+    Err(blocked_reason(message).unwrap_or_else(|| without_remedy(message)).to_owned())
 }
 
 /// Simulates an action, which succeeds on every responding server. Only stopping a receiver changes state, because a

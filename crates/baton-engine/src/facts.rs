@@ -1,7 +1,7 @@
 //! Inputs of a cluster's task other than probe results: the spec, the persisted status, the MysqlFailover records and
 //! the epoch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +13,7 @@ use baton_core::{
     },
     maintain::{operation::Operation, relocation::cooldown::Earlier},
     model::{
+        gtid::GtidSet,
         id::{Epoch, ServerAddr},
         membership::Membership,
         policy::Policy,
@@ -66,6 +67,14 @@ pub struct History {
     /// Failover and switchover requests that have not started, oldest first.
     #[serde(skip)]
     pub requests: Vec<Request>,
+    /// The loss that each request for a guided recovery accepts, by the UID of the request.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub accepted_losses: BTreeMap<String, GtidSet>,
+    /// The newest recovery of the primary, if it has promoted no server.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub unresolved: Option<Box<Recovery>>,
     /// Relocations of the replicas of failed intermediate primaries.
     pub relocations: Vec<Earlier>,
     /// Name of the MysqlFailover record of an unfinished replica relocation.
@@ -115,6 +124,13 @@ impl History {
         self.past.extend(kept);
     }
 
+    /// Returns the newest recovery of the primary if it has promoted no server, unless the read is known to be stale.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unresolved(&self) -> Option<&Recovery> {
+        self.unresolved.as_deref().filter(|record| self.last.as_ref().is_none_or(|last| last.epoch < record.epoch))
+    }
+
     /// Checks whether the last failover that involved `server` replaced it with another server.
     #[must_use]
     pub fn replaced(&self, server: &ServerAddr) -> bool {
@@ -123,7 +139,7 @@ impl History {
             named && past.phase.promoted() && !past.reopened
         };
         let newest = self.past.iter().filter(about).min_by_key(|past| past.age_ms);
-        let by_last = self.last.as_ref().is_some_and(|last| last.phase.promoted() && last.old_primary == *server);
+        let by_last = self.last.as_ref().is_some_and(|last| last.replaced(server));
         by_last || newest.is_some_and(|past| past.made.as_ref() != Some(server))
     }
 }

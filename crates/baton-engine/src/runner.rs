@@ -110,6 +110,11 @@ impl<W: ClusterPorts> Runner<W> {
         self.machine.declare_gone(gone, snapshot, policy)
     }
 
+    /// Returns whether a guided recovery may replace this one now.
+    pub(crate) fn can_be_superseded(&self) -> bool {
+        self.machine.can_be_superseded()
+    }
+
     /// Returns the replicas whose receivers this recovery has left stopped. See [`Machine::left_stopped`].
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
         self.machine.left_stopped()

@@ -12,7 +12,7 @@ pub(super) use self::operator::Simulate;
 use self::{
     backups::{Backup, FindDrop, Restore},
     instances::{Restart, Rollout, Sql},
-    operator::{Logs, Report, Topology},
+    operator::{Logs, Recover, Report, Topology},
 };
 use crate::{
     api::common::Duration,
@@ -47,6 +47,9 @@ pub(super) enum Command {
     Switchover(Switchover),
     /// Force a failover from an unhealthy primary. For a healthy primary, use switchover.
     Failover(Failover),
+    /// Resolve a blocked or refused failover, or a split brain: compare the servers, propose a primary, name what would
+    /// be lost, and promote that server after confirmation.
+    Recover(Recover),
     /// Open a mysql session on the primary, or on another server that Baton runs. Requires kubectl.
     Sql(Sql),
     /// Print the progress of creating, scaling or updating the instances, until they match the spec.

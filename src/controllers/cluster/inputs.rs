@@ -101,6 +101,8 @@ pub(crate) fn history_at(objects: &Objects, key: &ClusterKey, now: Timestamp) ->
         hold: read.hold,
         last: read.last,
         requests: requests.collect(),
+        accepted_losses: read.accepted_losses,
+        unresolved: read.unresolved,
         relocations: read.relocations,
         relocating: read.relocating,
         operations: Some(operations::open(operations, &key.name)),

@@ -1,24 +1,27 @@
 //! Endpoints that `kubectl baton` calls through the API server's pod proxy: the current state of the servers, a
-//! prediction of what the failure of one server would cause, and a recording of the cluster state for replay.
+//! prediction of what the failure of one server would cause, the plan of a guided recovery, and a recording of the
+//! cluster state for replay.
 //!
 //! The port has no authentication, so each request must include the UID of the MysqlCluster. The UID cannot be guessed,
 //! and is known to every user who may read the resource. All endpoints are read-only.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
-    extract::{Path, State},
+    extract::{Path, Query, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::get,
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use super::orchestrator::ApiBackend;
 use crate::{
     controllers::cluster::{registry::ClusterHandle, remote::RECORDING_MAX},
     core::{
+        failover::guided::{self, Plan, Situation},
         model::id::{ClusterKey, ServerAddr},
         report::{
             live::Servers,
@@ -29,6 +32,11 @@ use crate::{
     k8s::recovery_switch::Recoveries,
 };
 
+/// Maximum wait for a new probe of every server. It is shorter than the plugin's timeout.
+const PROBES_TIMEOUT: Duration = Duration::from_millis(2500);
+/// Interval at which the cluster state is checked for new probes.
+const PROBES_POLL: Duration = Duration::from_millis(200);
+
 type Refusal = (StatusCode, String);
 
 pub(crate) fn routes(backend: ApiBackend) -> Router {
@@ -36,6 +44,7 @@ pub(crate) fn routes(backend: ApiBackend) -> Router {
         .route("/clusters/{namespace}/{name}/live/{uid}", get(live))
         .route("/clusters/{namespace}/{name}/recording/{uid}", get(recording))
         .route("/clusters/{namespace}/{name}/kill/{uid}/{server}", get(kill))
+        .route("/clusters/{namespace}/{name}/recover/{uid}", get(recover))
         .with_state(backend)
 }
 
@@ -107,6 +116,43 @@ async fn kill(
     }
     found.notes.extend(backend.operator_notes(&key));
     Ok(Json(backend.envelope(&key, found)))
+}
+
+/// The user's choices for the plan of a guided recovery.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct RecoverQuery {
+    /// Address of the server to promote. If empty, the operator proposes one.
+    to: String,
+    /// Addresses of the servers that are declared gone, separated by commas.
+    gone: String,
+}
+
+async fn recover(
+    State(backend): State<ApiBackend>,
+    Path((namespace, name, uid)): Path<(String, String, String)>,
+    Query(asked): Query<RecoverQuery>,
+) -> Result<Json<OperatorResponse<Plan>>, Refusal> {
+    let parse = |text: &str| text.parse::<ServerAddr>().map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()));
+    let to = Some(asked.to.as_str()).filter(|to| !to.is_empty()).map(parse).transpose()?;
+    let gone: Vec<_> = asked.gone.split_terminator(',').map(parse).collect::<Result<_, _>>()?;
+    let key = ClusterKey { namespace, name };
+    let state = probed_again(&backend.authorize(&key, &uid)?).await?;
+    let situation = Situation::new(&state.snapshot, &state.policy, state.history.unresolved());
+    Ok(Json(backend.envelope(&key, guided::plan(&situation, to.as_ref(), &gone))))
+}
+
+/// Returns the cluster state once every server has been probed after this call, or after `PROBES_TIMEOUT`.
+async fn probed_again(handle: &ClusterHandle) -> Result<Arc<ClusterState>, Refusal> {
+    let (asked_at, deadline) = (query(handle).await?.snapshot.at, Instant::now() + PROBES_TIMEOUT);
+    loop {
+        sleep(PROBES_POLL).await;
+        let state = query(handle).await?;
+        let fresh = state.snapshot.servers.values().all(|server| server.probed_at() > Some(asked_at));
+        if fresh || Instant::now() >= deadline {
+            return Ok(state);
+        }
+    }
 }
 
 /// Returns descriptions of the Service and the other routing targets (DNS names, proxies, Consul keys) that direct
@@ -218,7 +264,7 @@ mod tests {
     #[tokio::test]
     async fn wrong_uid_does_not_reveal_whether_the_cluster_exists() {
         let (routes, _view_sender) = shop().await;
-        for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "crm/live/u"] {
+        for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "shop/recover/x", "crm/live/u"] {
             assert_eq!(
                 request(&routes, path).await,
                 (404, "cluster not found, or not managed by this operator".to_owned()),

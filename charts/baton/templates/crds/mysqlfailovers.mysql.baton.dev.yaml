@@ -157,6 +157,11 @@ spec:
               Progress and result of the failover. If the executing process dies, the next
               one resumes from this status.
             properties:
+              acceptedLoss:
+                description: |-
+                  GTID set whose loss the user accepted, copied from the annotation mysql.baton.dev/accept-loss when the failover
+                  started. Present only in a guided recovery (kubectl baton recover).
+                type: string
               acknowledged:
                 default: false
                 description: |-

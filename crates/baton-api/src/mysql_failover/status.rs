@@ -90,6 +90,11 @@ pub struct MysqlFailoverStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<LostStatus>,
 
+    /// GTID set whose loss the user accepted, copied from the annotation mysql.baton.dev/accept-loss when the failover
+    /// started. Present only in a guided recovery (kubectl baton recover).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_loss: Option<String>,
+
     /// Replicas that cannot replicate from the new primary, or for which no new source was found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost_replicas: Vec<String>,

@@ -121,6 +121,9 @@ pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bo
 /// provably were not.
 fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     match () {
+        () if record.consent.is_some() => {
+            Some("clients may have seen the errant transactions commit: a user chose a primary that lacks them")
+        }
         () if record.wait_count == 0 || !record.lossless => Some(
             "clients may have seen the errant transactions commit: this server did not use lossless semi-sync when it \
              was the primary",

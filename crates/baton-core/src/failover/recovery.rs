@@ -16,6 +16,7 @@ mod events;
 mod fence;
 mod forced;
 mod gone;
+mod guided;
 mod init;
 mod job;
 mod kind;
@@ -41,7 +42,7 @@ pub mod leave {
     pub use super::job::When;
 }
 
-pub use blocked::blocked_reason;
+pub use blocked::{blocked_reason, without_remedy};
 pub use kind::RecoveryKind;
 pub use persist::Stored;
 pub use timings::Timings;
@@ -50,7 +51,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::hook::spec::Run;
+use super::{guided::Consent, hook::spec::Run};
 use crate::model::{
     action::{Action, ActionError},
     durability::Durability,
@@ -307,6 +308,10 @@ pub struct Recovery {
     pub candidate: Option<ServerAddr>,
     /// Switchover request, if this is a switchover.
     pub switchover: Option<Switchover>,
+    /// The loss that the user accepted, if this is a guided recovery.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consent: Option<Consent>,
     /// Observations that support the decision to start the recovery.
     pub evidence: Vec<Evidence>,
     /// Verdict for each promotion candidate.

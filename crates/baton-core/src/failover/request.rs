@@ -22,11 +22,11 @@ use crate::{
 };
 
 /// Maximum wait for probes to show whether an unresponsive primary is dead, in milliseconds.
-const DIAGNOSIS_WAIT_MS: u64 = 5000;
+pub(super) const DIAGNOSIS_WAIT_MS: u64 = 5000;
 
 /// Minimum age of a failover request before it is refused for lack of a candidate, in milliseconds. Servers are probed
 /// at different times, so a single snapshot can be misleading.
-const REFUSAL_DELAY_MS: u64 = 2000;
+pub(super) const REFUSAL_DELAY_MS: u64 = 2000;
 
 /// A user's request for a failover or switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -159,7 +159,7 @@ pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
 
 /// Checks the replicas of a server that was declared gone. Refuses the failover if one still receives from that server,
 /// and waits if the probes are not conclusive yet.
-fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
+pub(super) fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
     let since = snapshot.servers.get(gone)?.mute_since?;
     let answer = |(replica, state): (&ServerAddr, &ServerState)| {
         let seen = state.answering()?;

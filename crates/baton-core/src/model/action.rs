@@ -108,6 +108,9 @@ pub enum Action {
     /// Remove the channel to the old source (`RESET REPLICA ALL`). On a new primary this is needed only if `WriteEpoch`
     /// did not do it.
     ForgetSource,
+    /// Remove the channel of a server whose applier has failed, together with the transactions that it has not applied.
+    /// Requires that the receiver and the applier are stopped.
+    DiscardRelayLog,
     /// Change the source to `source` with GTID auto-positioning, restate the TLS options and credentials, and start
     /// replication.
     Repoint {
@@ -247,6 +250,7 @@ impl Action {
             Self::WriteEpoch { .. } => Self::WRITE_EPOCH,
             Self::Unfence => "Unfence",
             Self::ForgetSource => "ForgetSource",
+            Self::DiscardRelayLog => "DiscardRelayLog",
             Self::Repoint { .. } => "Repoint",
             Self::Join { .. } => "Join",
             Self::SkipTransaction => "SkipTransaction",

@@ -6,6 +6,7 @@ use baton_core::{
     failover::recovery::{
         Cause, FORCED, Loss, Phase,
         machine::{Effect, Event, Gate, Machine},
+        without_remedy,
     },
     model::{
         action::Action,
@@ -20,7 +21,8 @@ use super::{
     servers::{Server, addr, policy, trx, without},
 };
 
-const REASON: &str = "blocked: too few semi-sync replicas remain for a new primary to commit";
+const REASON: &str = "blocked: too few semi-sync replicas remain for a new primary to commit; to compare the servers \
+    and choose a primary, run `kubectl baton recover`";
 
 /// Starts a failover that blocks because its only candidate is the only semi-sync replica. That replica is stopped, and
 /// gets neither a promotion lock nor an epoch row.
@@ -98,7 +100,8 @@ fn old_primary_that_needs_manual_action_is_named_in_the_message() {
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     let message = &machine.record().message;
     assert!(
-        message.starts_with(REASON) && message.contains("10.0.0.1:3306 is back, read-only and has every transaction"),
+        message.starts_with(without_remedy(REASON))
+            && message.contains("10.0.0.1:3306 is back, read-only and has every transaction"),
         "{message}"
     );
 }

@@ -58,11 +58,14 @@ fn refusal_names_transactions_held_only_by_broken_appliers() {
     let named = |first: u64| trx(0, 10).subtract(&trx(0, first)).to_string();
     let message = refusal_without_candidate(None);
     assert!(
-        message.ends_with(&format!("unapplied transactions in the relay logs of excluded replicas: {}", named(5))),
+        message.contains(&format!(
+            "unapplied transactions in the relay logs of excluded replicas: {}; to compare",
+            named(5)
+        )),
         "{message}"
     );
     let message = refusal_without_candidate(Some(Server::replica(3, 6, 8)));
-    assert!(message.ends_with(&format!("transactions missing on every promotable replica: {}", named(8))), "{message}");
+    assert!(message.contains(&format!("transactions missing on every promotable replica: {};", named(8))), "{message}");
 }
 
 /// Builds a cluster in which the applier of the preferred replica 1 runs without progress. Replicas 2 and 3 have

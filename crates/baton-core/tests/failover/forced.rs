@@ -306,7 +306,7 @@ proptest! {
         let record = machine.record();
         // Known limit (docs/safety.md): if an epoch write waits on a chosen server and a semi-sync replica has it, the
         // recovery stays blocked and reports that.
-        if !ended && record.message.ends_with("a server that was being promoted may have accepted writes") {
+        if !ended && record.message.contains("a server that was being promoted may have accepted writes") {
             return Ok(());
         }
         prop_assert!(ended, "I6: did not end: {record:?}\n{}", world.log.join("\n"));

@@ -254,7 +254,7 @@ fn old_primary_that_returns_with_missing_transactions_is_replaced() {
     let mut machine = world.machine(&policy(3));
     recreated_midway(&mut world, &mut machine, (0, true), |server| server.executed = trx(0, 5));
     let (record, log) = (machine.record(), world.log.join("\n"));
-    assert!(record.message.ends_with("10.0.0.9:3306 is back but has lost transactions"), "{record:?}\n{log}");
+    assert!(record.message.contains("10.0.0.9:3306 is back but has lost transactions;"), "{record:?}\n{log}");
     assert!(world.servers[&addr(8)].offline && world.routed.is_none(), "{log}");
     world.servers.get_mut(&addr(2)).unwrap().alive = true;
     assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));

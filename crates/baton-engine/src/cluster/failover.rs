@@ -46,6 +46,8 @@ pub(super) struct RecoveryState<W> {
     pub(super) permit: PermitState,
     pub(super) missing: MissingRecord,
     suspended: Option<Suspended>,
+    /// Name of the MysqlFailover record that the running guided recovery supersedes, until that record has ended.
+    pub(super) superseded: Option<String>,
 }
 
 /// The recovery that this process had to stop last, because a write or the renewal of its Lease failed.
@@ -80,6 +82,7 @@ impl<W> RecoveryState<W> {
             permit: PermitState::default(),
             missing: MissingRecord::default(),
             suspended: None,
+            superseded: None,
         }
     }
 
@@ -117,7 +120,7 @@ impl<W> RecoveryState<W> {
         Some(since)
     }
 
-    fn take_runner(&mut self) -> Option<Box<Runner<W>>> {
+    pub(super) fn take_runner(&mut self) -> Option<Box<Runner<W>>> {
         match std::mem::replace(&mut self.execution, Execution::Idle) {
             Execution::Running(runner) => Some(runner),
             other => {
@@ -252,6 +255,9 @@ impl<W: ClusterPorts> Cluster<W> {
                 Err(error) => tracing::warn!(cluster = %self.key, server = %addr, %error, "recovery step failed"),
             }
         }
+        if event == Event::Begun(Ok(())) {
+            self.end_superseded_record();
+        }
         let event = match event {
             Event::Begun(Ok(())) if self.cause_has_cleared() => Event::Vetoed(
                 "canceled before any server was changed, because the conditions for the failover no longer hold"
@@ -302,7 +308,7 @@ impl<W: ClusterPorts> Cluster<W> {
             return;
         };
         let (record, now) = (runner.record().clone(), self.ports.now());
-        self.history.unfinished = None;
+        self.history.unfinished = self.recovery.superseded.take();
         self.history.hold = None;
         let left = runner.is_delegated();
         if left {

@@ -61,6 +61,7 @@ impl<W: ClusterPorts> Cluster<W> {
             past: known.past.clone(),
             unfinished: known.unfinished.clone(),
             last: known.last.clone(),
+            unresolved: known.unresolved.clone(),
             relocations: self.relocations.known(&known.relocations, self.ports.now()),
             ..History::default()
         };

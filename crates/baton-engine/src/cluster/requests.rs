@@ -17,10 +17,12 @@ use baton_core::{
 
 impl<W: ClusterPorts> Cluster<W> {
     /// Returns the next failover or switchover request to answer, and its age in milliseconds. A switchover is withheld
-    /// while a server is being moved for a switchover, or while a `MysqlOperation` is partly done.
+    /// while a server is being moved for a switchover, or while a `MysqlOperation` is partly done. A request for a
+    /// guided recovery is withheld too, because `answer_guided_request` handles it.
     pub(super) fn next_request(&self, now: Mono) -> Option<(&Request, u64)> {
         let busy = || self.operations.target_moves.is_running() || self.operations.partly_done().is_some();
-        self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
+        let first = self.requests.first(now).filter(|_| self.guided_request(now).is_none());
+        first.filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
     /// Refuses a switchover whose deadline has passed while it waited for a partly done `MysqlOperation`.
@@ -67,7 +69,7 @@ impl<W: ClusterPorts> Cluster<W> {
     }
 
     /// Refuses the next failover or switchover request and writes the reason to its status.
-    fn refuse(&mut self, now: Mono, reason: String) {
+    pub(super) fn refuse(&mut self, now: Mono, reason: String) {
         if let Some(request) = self.requests.take(now) {
             self.refuse_taken(request, reason);
         }
@@ -226,7 +228,10 @@ impl<W: ClusterPorts> Cluster<W> {
             if let Some(primary) = &self.snapshot.primary {
                 self.requests.pin_to_primary(&uid, primary);
             }
-            let suffix = self.exclude_gone_servers(now);
+            let suffix = match self.guided_request(now) {
+                Some(_) => "; a Job executes it, so delete that Job, wait for the operator to take over, and retry",
+                None => self.exclude_gone_servers(now),
+            };
             self.refuse(now, format!("another recovery is in progress (MysqlFailover {record}){suffix}"));
         }
     }

@@ -154,7 +154,8 @@ impl<W: ClusterPorts> Cluster<W> {
         let uuid = known.and_then(|known| known.uuids.get(&known.source));
         // If a failover replaced the server with that UUID, the persisted semi-sync set is outdated. The pod that now
         // has the address is the real primary.
-        let replaced = self.history.last.as_ref().and_then(|last| last.old_primary_uuid.as_ref());
+        let replaced = self.history.last.as_ref().filter(|last| !last.kept_primary());
+        let replaced = replaced.and_then(|last| last.old_primary_uuid.as_ref());
         let now = uuid.filter(|uuid| Some(*uuid) != replaced).and_then(|uuid| ledger.moved.get(uuid)).cloned();
         if now.is_some() && !self.recovery.is_running() {
             self.snapshot.follow(now);

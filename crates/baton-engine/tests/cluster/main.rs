@@ -2,6 +2,7 @@
 //! after a leader change, and that no action outlasts leadership.
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod guided;
 mod pods;
 mod prediction;
 mod repair;

@@ -279,6 +279,7 @@ impl RunningAction<'_> {
             Action::EnforceReplicationSettings { .. } => {}
             Action::StartReplication
             | Action::StopReplication
+            | Action::DiscardRelayLog
             | Action::SkipTransaction
             | Action::RestoreEvents { .. }
             | Action::DisableEvents { .. }

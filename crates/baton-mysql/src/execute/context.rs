@@ -132,6 +132,7 @@ impl ActionContext<'_> {
             }
             Action::Unfence => return self.unfence().await,
             Action::ForgetSource => self.reset_replica().await?,
+            Action::DiscardRelayLog => self.discard_relay_log().await?,
             Action::Repoint { source, semi_sync } => Box::pin(self.repoint(source, *semi_sync, None)).await?,
             Action::Join { source, has } => Box::pin(self.repoint(source, Some(true), Some(has))).await?,
             Action::SkipTransaction => self.skip_transaction().await?,

@@ -40,6 +40,19 @@ impl ActionContext<'_> {
         Ok(())
     }
 
+    /// Removes this cluster's channels with their unapplied transactions. Fails if a replication thread runs.
+    pub(super) async fn discard_relay_log(&mut self) -> Result<(), Failed> {
+        let version = self.version();
+        let observed = self.quick_probe().await?;
+        if !observed.channels.iter().all(Channel::stopped) {
+            return Err(Failed::Precondition("cannot discard the relay log: replication is running".to_owned()));
+        }
+        for channel in &observed.channels {
+            self.execute("RESET REPLICA ALL", &change::reset_replica(version, &channel.name)).await?;
+        }
+        Ok(())
+    }
+
     /// Stops replication once all received transactions are applied. The receiver is stopped first, so that the applier
     /// can catch up. If it does not catch up, this restores the thread states in `before` and fails.
     pub(super) async fn stop_drained(&mut self, before: &Observation) -> Result<(), Failed> {

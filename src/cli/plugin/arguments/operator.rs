@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{OutputFlag, lookback};
+use super::{FollowFlags, OutputFlag, lookback};
 use crate::{
     api::common::Duration,
-    plugin::{logs, report, simulate, topology},
+    plugin::{logs, recover, report, simulate, topology},
 };
 
 /// Flags that locate the operator's pods.
@@ -44,6 +44,58 @@ pub(in crate::cli::plugin) struct Topology {
 impl From<Topology> for topology::TopologyArgs {
     fn from(args: Topology) -> Self {
         Self { cluster: args.cluster, operator: args.operator.into(), output: args.print.output() }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli::plugin) struct Recover {
+    /// Name of the MysqlCluster.
+    cluster: String,
+    /// Server to promote, as a pod name, host or host:port. Default: the server that loses the fewest transactions.
+    #[arg(long, value_name = "SERVER")]
+    to: Option<String>,
+    /// Declare an unreachable server permanently lost. If it still runs, two servers can confirm writes. Repeat the
+    /// flag for several servers.
+    #[arg(long, value_name = "SERVER")]
+    gone: Vec<String>,
+    /// Only print the comparison and the proposal.
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt, provided that nothing beyond this GTID set is lost. '' accepts no loss.
+    #[arg(long, value_name = "GTIDS")]
+    accept_loss: Option<String>,
+    /// Skip the confirmation prompt, and accept whatever loss the proposal names.
+    #[arg(short, long, conflicts_with = "accept_loss")]
+    yes: bool,
+    /// Reason to record for the recovery.
+    #[arg(long, default_value = "guided recovery", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    reason: String,
+    /// Do not run any hooks.
+    #[arg(long)]
+    skip_hooks: bool,
+    #[command(flatten)]
+    operator: Operator,
+    #[command(flatten)]
+    progress: FollowFlags,
+    #[command(flatten)]
+    print: OutputFlag,
+}
+
+impl From<Recover> for recover::RecoverArgs {
+    fn from(args: Recover) -> Self {
+        Self {
+            wait: args.progress.wait(),
+            output: args.print.output(),
+            operator: args.operator.into(),
+            cluster: args.cluster,
+            to: args.to,
+            gone: args.gone,
+            accept_loss: args.accept_loss,
+            yes: args.yes,
+            dry_run: args.dry_run,
+            reason: args.reason,
+            skip_hooks: args.skip_hooks,
+        }
     }
 }
 

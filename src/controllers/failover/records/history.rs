@@ -1,7 +1,7 @@
 //! Derives a cluster's recovery history from its `MysqlFailover` records: unfinished recoveries, the inputs of the
 //! failover cooldown, users' pending requests, and the records that can be deleted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::{
-        LABEL_CLUSTER, MysqlFailover,
+        ANNOTATION_ACCEPT_LOSS, LABEL_CLUSTER, MysqlFailover,
         mysql_cluster::FailoverSummary,
         mysql_failover::{FORCED, LostRole},
     },
@@ -24,11 +24,17 @@ use crate::{
             request::Request,
         },
         maintain::relocation::cooldown::Earlier,
-        model::id::{Epoch, ServerAddr},
+        model::{
+            gtid::GtidSet,
+            id::{Epoch, ServerAddr},
+        },
     },
     k8s::deadline::{CallError, call},
     telemetry::metrics::phase_name,
 };
+
+/// Maximum length of an accepted loss, in bytes. The cache cuts longer annotations, which could change their meaning.
+const ACCEPTED_LOSS_LEN_MAX: usize = 2000;
 
 /// Recovery history of one cluster, derived from its records.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -46,6 +52,12 @@ pub struct History {
     pub last: Option<Recovery>,
     /// Forced failovers that users have requested and that have not started, oldest first.
     pub requests: Vec<Request>,
+    /// The loss that each request for a guided recovery accepts, by the UID of the request.
+    #[doc(hidden)]
+    pub accepted_losses: BTreeMap<String, GtidSet>,
+    /// The newest recovery of the primary, if it has promoted no server.
+    #[doc(hidden)]
+    pub unresolved: Option<Box<Recovery>>,
     /// All started recoveries of intermediate primaries.
     pub relocations: Vec<Earlier>,
     /// Name of a recovery of an intermediate primary that has started and not finished.
@@ -79,8 +91,11 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
     own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.name_any())));
     let mut waiting: Vec<_> = own.iter().copied().filter(|record| phase(record).is_none()).collect();
     waiting.sort_by_key(|record| (record.creation_timestamp().map(|time| time.0), record.name_any()));
+    // An invalid value makes the request invalid. It is still listed, so that it is refused as a guided recovery.
+    let accepted = |record: &&MysqlFailover| Some((record.uid()?, accepted_loss(record)?.unwrap_or_default()));
+    let accepted_losses = waiting.iter().filter_map(accepted).collect();
     let requests = waiting.into_iter().filter_map(request).collect();
-    let mut history = History { requests, ..History::default() };
+    let mut history = History { requests, accepted_losses, ..History::default() };
     for record in own {
         let Some(phase) = phase(record) else { continue };
         if record.spec.role == LostRole::IntermediatePrimary {
@@ -99,6 +114,9 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
         match recovery_of(record) {
             Ok(recovery) if phase.promoted() && !recovery.cause.reopens() && history.last.is_none() => {
                 history.last = Some(recovery);
+            }
+            Ok(recovery) if !phase.promoted() && history.past.len() == 1 => {
+                history.unresolved = Some(Box::new(recovery));
             }
             Ok(_) => {}
             // A user's failover request that was refused immediately never had a complete status, so it does not count
@@ -171,6 +189,20 @@ fn past(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Past {
     }
 }
 
+/// Parses the loss that a request accepts. Returns `None` unless it asks for a guided recovery.
+fn accepted_loss(record: &MysqlFailover) -> Option<Result<GtidSet, String>> {
+    let text = record.annotations().get(ANNOTATION_ACCEPT_LOSS)?;
+    Some(parse_accepted_loss(text).map_err(|error| format!("annotation {ANNOTATION_ACCEPT_LOSS}: {error}")))
+}
+
+/// Parses the GTID set whose loss a user accepts.
+pub(crate) fn parse_accepted_loss(text: &str) -> Result<GtidSet, String> {
+    if text.len() > ACCEPTED_LOSS_LEN_MAX {
+        return Err(format!("the GTID set is longer than {ACCEPTED_LOSS_LEN_MAX} bytes; join its intervals"));
+    }
+    text.parse::<GtidSet>().map_err(|error| format!("{error}; expected UUID:FIRST-LAST, or an empty value for no loss"))
+}
+
 /// Converts a `MysqlFailover` that has not started into a user's failover request. Returns `None` if Baton created the
 /// object and has yet to write its status.
 fn request(record: &MysqlFailover) -> Option<Request> {
@@ -186,6 +218,7 @@ fn request(record: &MysqlFailover) -> Option<Request> {
             cause.analysis
         )
     });
+    problem = problem.or_else(|| accepted_loss(record)?.err());
     let mut read = |field: &str, text: &Option<String>| {
         let addr = text.as_deref().map(str::parse::<ServerAddr>).transpose();
         addr.map_err(|error| problem = Some(format!("{field}: {error}"))).ok().flatten()

@@ -53,6 +53,7 @@ fn recovery(epoch: u64, executor: &str) -> Recovery {
         cause: Cause { analysis: "DeadPrimary".to_owned(), server: addr("db-1:3306"), reason: "why".to_owned() },
         candidate: None,
         switchover: None,
+        consent: None,
         evidence: vec![Evidence { server: addr("db-2:3306"), saw: "no heartbeat".to_owned(), at_ms: -12 }],
         candidates: vec![CandidateRecord {
             server: addr("db-2:3306"),

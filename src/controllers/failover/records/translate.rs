@@ -22,6 +22,7 @@ use crate::{
     controllers::hooks::job::{event_of, read_event},
     core::{
         failover::{
+            guided::Consent,
             hook::Run,
             recovery::{
                 CandidateRecord, Cause, Evidence, FailedRole, JobRecord, Loss, Outcome, Phase, Recovery, RecoveryKind,
@@ -123,6 +124,7 @@ pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
         new_primary: recovery.new_primary.as_ref().map(ToString::to_string),
         promoted_set: recovery.promoted_set.as_ref().map(ToString::to_string),
         lost: recovery.lost.as_ref().map(lost_of),
+        accepted_loss: recovery.consent.as_ref().map(|consent| consent.loss.to_string()),
         lost_replicas: texts(&recovery.lost_replicas),
         pending_replicas: texts(&recovery.pending_replicas),
         resting_replicas: texts(&recovery.resting_replicas),
@@ -265,6 +267,7 @@ pub fn recovery_of(record: &MysqlFailover) -> Result<Recovery, RecordError> {
         cause: read_cause(&record.spec.cause, &old_primary)?,
         candidate: candidate.map(|text| text.parse()).transpose()?,
         switchover: status.switchover.as_ref().map(read_switchover).transpose()?,
+        consent: status.accepted_loss.as_deref().map(|loss| read_consent(loss, record)).transpose()?,
         evidence: status.evidence.iter().map(read_evidence).collect::<Result<_, _>>()?,
         candidates: status.candidates.iter().map(read_candidate).collect::<Result<_, _>>()?,
         old_primary,
@@ -305,6 +308,10 @@ fn read_switchover(switchover: &SwitchoverStatus) -> Result<Switchover, RecordEr
     let SwitchoverStatus { name, uid, max_write_block_ms, requested_by, .. } = switchover.clone();
     let requested_by = requested_by.unwrap_or_default();
     Ok(Switchover { name, uid, max_block_ms: u64::try_from(max_write_block_ms)?, requested_by })
+}
+
+fn read_consent(loss: &str, record: &MysqlFailover) -> Result<Consent, RecordError> {
+    Ok(Consent { loss: set(loss)?, gone: addrs(&record.spec.gone_servers)? })
 }
 
 fn read_job(job: &JobStatus) -> JobRecord {

@@ -52,7 +52,7 @@ impl Machine {
             }
             return;
         }
-        self.record.message = reason;
+        self.record.message = self.abort_message(phase, reason);
         let begun = self.past_point_of_no_return();
         for member in self.members.values_mut() {
             member.failures = 0;

@@ -54,7 +54,7 @@ impl Machine {
         for addr in &others {
             self.repoint_replica(addr, gate, effects);
         }
-        let busy = self.in_flight.keys().any(|addr| *addr != self.record.old_primary);
+        let busy = self.in_flight.keys().any(|addr| !self.is_old_primary(addr));
         let in_doubt = self.members.values_mut().any(|member| member.awaits_fresh_probe(gate.now));
         if (busy || in_doubt) && gate.now.since_ms(self.clock.stage_since) < COMPLETE_MS {
             return;

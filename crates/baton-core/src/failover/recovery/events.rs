@@ -19,7 +19,7 @@ impl Machine {
     /// A user or a server restart may have started a receiver that this recovery stopped. The replica can then send
     /// ACKs to the old primary again, and its known GTID set is incomplete, so it must be stopped again.
     pub(super) fn on_replica_probed(&mut self, gate: Gate, server: &ServerAddr, probe: &Observation) {
-        if *server == self.record.old_primary {
+        if self.is_old_primary(server) {
             self.on_old_displaced();
             return;
         }
@@ -57,7 +57,7 @@ impl Machine {
             return;
         };
         let result = match result {
-            Ok(probe) if *server == self.record.old_primary && !self.record.is_old(&probe) => {
+            Ok(probe) if self.is_old_primary(server) && !self.record.is_old(&probe) => {
                 let reason = "a server with a different server_uuid now has this address".to_owned();
                 Err(ActionError::Precondition { server: server.clone(), reason })
             }
@@ -79,7 +79,7 @@ impl Machine {
             *self.timeouts.entry(server.clone()).or_default() += 1;
         }
         self.note_adoption(gate, server, &action, result.as_ref().err());
-        if *server == self.record.old_primary {
+        if self.is_old_primary(server) {
             self.on_old_acted(gate, &action, result);
             return;
         }

@@ -46,6 +46,7 @@ impl Recovery {
             cause,
             candidate: None,
             switchover: None,
+            consent: None,
             evidence: Vec::new(),
             candidates: Vec::new(),
             old_primary_uuid: None,
@@ -107,7 +108,7 @@ impl Machine {
 
     /// Records the replicas under maintenance whose receivers are already stopped. Later they could not be
     /// distinguished from those that this recovery stops.
-    fn note_stopped_for_maintenance(&mut self) {
+    pub(super) fn note_stopped_for_maintenance(&mut self) {
         for (addr, member) in &mut self.members {
             member.in_maintenance =
                 self.policy.exclusion_reason(addr).is_some() && member.probe.as_ref().is_some_and(receivers_stopped);
@@ -135,6 +136,7 @@ impl Machine {
         let (durability, closed_stored) = (record.durability(), record.stored().closed);
         let first_sign = Mono(snapshot.at.0.saturating_sub(record.elapsed_ms(wall_ms)));
         let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
+        machine.include_all_servers(snapshot);
         (machine.record.executor, machine.persisted.old_fenced_or_dead, machine.former_addrs) =
             (executor.to_owned(), closed_stored, left);
         machine.record.old_primary_dead &= machine.forced.as_ref().is_some_and(|forced| forced.dead);

@@ -18,7 +18,7 @@
 //! | Stage | Module | Work |
 //! | --- | --- | --- |
 //! | Begin | `persist` | creates the record and acquires its epoch |
-//! | Fence | `fence`, `select`, `own_transactions`; `forced`, `switchover` | stops the receivers and chooses the new primary |
+//! | Fence | `fence`, `select`, `own_transactions`; `forced`, `switchover`, `guided` | stops the receivers and chooses the new primary |
 //! | Promote | `promote`, `catch_up`, `semi_sync`, `ack_wait` | relay log, lock, semi-sync, epoch row, then `Action::Unfence` |
 //! | Route | `route` | routes clients to the new primary |
 //! | Complete | `complete`, `repoint` | repoints the remaining replicas |
@@ -205,6 +205,9 @@ impl Machine {
             Event::Routed(Some(to), result) if self.is_route_back(&to) => self.on_routed_back(gate, result.is_ok()),
             Event::Routed(target, result) => self.on_routed(gate, target.as_ref(), result, &mut effects),
             Event::Acted(server, result) => self.on_acted(gate, &server, result),
+            Event::OldAnswers(probe) if self.is_guided() => {
+                self.on_replica_probed(gate, &self.record.old_primary.clone(), &probe);
+            }
             Event::OldAnswers(probe) => self.on_old_probed(gate, *probe, &mut effects),
             Event::Looked(server, probe) => self.on_replica_probed(gate, &server, &probe),
             Event::Tick => {}
@@ -237,6 +240,7 @@ impl Machine {
     pub(super) fn enter_first_stage(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         match self.record.cause.reopens() {
             true => self.enter_reopening(Phase::Succeeded, gate, effects),
+            false if self.is_guided() => self.enter(Stage::Fence, Phase::Fencing, gate),
             false => self.enter_fencing(gate, effects),
         }
     }
@@ -253,6 +257,7 @@ impl Machine {
         }
         match self.stage {
             Stage::Begin | Stage::Done => {}
+            Stage::Fence if self.is_guided() => self.advance_guided(gate, effects),
             Stage::Fence => self.advance_fence(gate, effects),
             Stage::Promote => self.advance_promotion(gate, effects),
             Stage::Route => self.advance_routing(gate, effects),

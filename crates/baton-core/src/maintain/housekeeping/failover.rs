@@ -53,7 +53,10 @@ pub(super) fn after_failover(
         let follows = || !lost || candidate::cannot_follow(seen, primary, &primary.executed).is_none();
         named && expected && seen.channels.is_empty() && !seen.settings.writable() && follows()
     };
-    if *addr == record.old_primary || rejoins(snapshot, seen, (primary_addr, primary)) || left_out() {
+    // An abandoned candidate that was fenced and then repointed still has to leave `offline_mode`.
+    let runs = |channel: &Channel| follows(channel) && channel.receiver == Receiver::Running;
+    let offline = was_abandoned(record, addr) && seen.settings.offline_mode && seen.channels.iter().any(runs);
+    if *addr == record.old_primary || rejoins(snapshot, seen, (primary_addr, primary)) || left_out() || offline {
         return match () {
             () if handling == OldPrimary::Leave => None,
             () if handling == OldPrimary::Fence => None,
@@ -251,6 +254,11 @@ fn in_persisted_membership(snapshot: &Snapshot, primary: &ServerAddr, addr: &Ser
 fn left_behind(snapshot: &Snapshot, record: &Recovery, addr: &ServerAddr, channel: &Channel) -> bool {
     let Some(source) = snapshot.source_of(channel) else { return false };
     let waited_for = record.pending_replicas.contains(addr) || record.lost_replicas.contains(addr);
+    if *source == record.old_primary && record.kept_primary() {
+        // A guided recovery kept the primary, so only a replica that it could not start has anything left to do.
+        let missed = snapshot.last(addr).is_some_and(|seen| record.missed_by(seen));
+        return waited_for && missed && channel.receiver == Receiver::Stopped;
+    }
     let chain = record.new_primary.as_ref().is_some_and(|primary| snapshot.leads_to(source, primary));
     *source == record.old_primary && (waited_for || !chain)
         || record.pending_replicas.contains(addr) && was_abandoned(record, source)

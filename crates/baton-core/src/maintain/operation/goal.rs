@@ -150,7 +150,7 @@ impl<'a> Context<'a> {
         let Some(last) = self.last.filter(|last| last.phase.promoted()) else { return false };
         let left = |addr: &ServerAddr| last.left().any(|left| left == addr);
         let expected = last.pending_replicas.contains(addr) || last.lost_replicas.contains(addr) || left(addr);
-        let behind = source.is_none_or(|source| *source == last.old_primary || left(source));
+        let behind = source.is_none_or(|source| last.replaced(source) || left(source));
         let rejoined = self.snapshot.last(addr).is_some_and(|seen| has_rejoined(self.snapshot, last, seen));
         let unsettled = self.replaced(addr) && !(rejoined && source.is_some());
         !self.policy.maintenance.contains(addr) && (unsettled || expected && behind)
@@ -158,7 +158,7 @@ impl<'a> Context<'a> {
 
     /// Returns whether the server is the old primary of the latest failover or switchover.
     pub(super) fn replaced(&self, addr: &ServerAddr) -> bool {
-        self.last.is_some_and(|last| last.phase.promoted() && last.old_primary == *addr)
+        self.last.is_some_and(|last| last.replaced(addr))
     }
 
     /// Returns whether there is evidence that the server was once the primary.

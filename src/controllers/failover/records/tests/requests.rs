@@ -111,3 +111,25 @@ async fn gone_servers_of_a_forced_failover_are_parsed_and_validated() {
         assert!(asked.problem.unwrap_or_default().1.contains(problem));
     }
 }
+
+#[tokio::test]
+async fn accepted_loss_is_read_from_the_annotation_and_stored_in_the_status() {
+    let server = server();
+    ask(&server, "drill");
+    let asked = all(&server).await.remove(0);
+    let read = |text: &str| {
+        let mut asked = asked.clone();
+        asked.metadata.uid = Some("u".to_owned());
+        asked.annotations_mut().insert(crate::api::ANNOTATION_ACCEPT_LOSS.to_owned(), text.to_owned());
+        let mut read = crate::controllers::failover::records::history::history(&[asked], "shop", Timestamp::now());
+        (read.accepted_losses["u"].to_string(), read.requests.remove(0).problem.map(|(_, problem)| problem))
+    };
+    assert_eq!((read(SET), read("")), ((SET.to_owned(), None), (String::new(), None)));
+    assert!(read("all").1.unwrap().contains("invalid GTID set"));
+    assert!(read(&format!("{SET}{}", ":1".repeat(1000))).1.unwrap().contains("longer than 2000 bytes"));
+
+    let consent = Some(crate::core::failover::guided::Consent { loss: GtidSet::default(), gone: Vec::new() });
+    let guided = Recovery { consent, ..forced("drill", "a") };
+    records(&server).begin(&guided).await.unwrap();
+    assert_eq!(read_back(&all(&server).await[0]), guided);
+}
