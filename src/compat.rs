@@ -42,6 +42,7 @@ pub mod hooks {
 }
 
 /// The former name of [`crate::operator`], with the modules that it had.
+#[doc(hidden)]
 pub mod app {
     pub use crate::{
         controllers::failover::traces,
@@ -49,6 +50,61 @@ pub mod app {
         jobs::{export, failover as job},
         operator::*,
     };
+
+    use std::{collections::BTreeSet, net::SocketAddr};
+
+    use tokio_util::sync::CancellationToken;
+
+    use crate::{core::election::Timing, http::access, operator, telemetry::logging::LevelControl};
+
+    /// The fields that [`operator::Settings`] had under this path. The features that came later are off.
+    #[derive(Debug, Clone)]
+    pub struct Settings {
+        pub namespaces: Vec<String>,
+        pub nodes: bool,
+        pub lease_name: String,
+        pub lease_namespace: String,
+        pub timing: Timing,
+        pub listen: BTreeSet<SocketAddr>,
+        pub admin: SocketAddr,
+        pub api: access::Settings,
+        pub level: LevelControl,
+        pub pod_name: String,
+        pub jobs: Option<JobSettings>,
+        pub traces: Option<traces::Settings>,
+        pub files: Option<reload::Files>,
+    }
+
+    impl From<Settings> for operator::Settings {
+        fn from(given: Settings) -> Self {
+            Self {
+                namespaces: given.namespaces,
+                nodes: given.nodes,
+                lease_name: given.lease_name,
+                lease_namespace: given.lease_namespace,
+                timing: given.timing,
+                sharding: None,
+                listen: given.listen,
+                metrics: None,
+                allowed_routes: Default::default(),
+                admin: given.admin,
+                api: given.api,
+                level: given.level,
+                pod_name: given.pod_name,
+                jobs: given.jobs,
+                instances: None,
+                backups: None,
+                users: false,
+                traces: given.traces,
+                files: given.files,
+            }
+        }
+    }
+
+    /// Calls [`operator::run`] with either kind of settings.
+    pub async fn run(settings: impl Into<operator::Settings>, stop: CancellationToken) -> Result<(), AppError> {
+        operator::run(settings.into(), stop).await
+    }
 }
 
 /// Former modules of [`crate::k8s`].

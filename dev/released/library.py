@@ -2,6 +2,7 @@
 
 import json
 import sys
+from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
@@ -21,29 +22,54 @@ STANDARD = {
 }
 
 
+def load(files: list[str]) -> tuple[Json, str]:
+    """Merges the JSON of several crates. Returns all items, and the ID of the root of the first crate."""
+    crates = [json.loads(Path(file).read_text(encoding="utf-8")) for file in files]
+    index: Json = {}
+    names = [crate["index"][str(crate["root"])]["name"] for crate in crates]
+    for name, crate in zip(names, crates):
+        # Each crate numbers its items itself. An item that another crate can refer to is identified by its path.
+        known = {number: f"{item['kind']} {'::'.join(item['path'])}" for number, item in crate["paths"].items()}
+        for item in crate["index"].values():
+            item = renumbered(item, "", name, known)
+            index[item["id"]] = item
+    return index, f"module {names[0]}"
+
+
+def renumbered(value: Any, key: str, crate: str, known: dict[str, str]) -> Any:
+    """Returns a copy of `value` with IDs that are unique among all crates."""
+    if isinstance(value, dict):
+        return {name: renumbered(part, name, crate, known) for name, part in value.items()}
+    if isinstance(value, list):
+        return [renumbered(part, key, crate, known) for part in value]
+    if isinstance(value, int) and key in ("id", "items", "variants", "fields", "impls"):
+        return known.get(str(value), f"{crate} {value}")
+    return value
+
+
 def is_generic(generics: Json) -> bool:
     """Whether an item has type or const parameters, which a use would have to choose."""
     return any("lifetime" not in parameter["kind"] for parameter in generics["params"])
 
 
 class Library:
-    """The public items of one crate."""
+    """The public items of a crate, with those that it re-exports."""
 
     def __init__(self, index: Json) -> None:
         self.index = index
         self.paths: list[str] = []
-        self.path_of: dict[int, str] = {}
+        self.path_of: dict[str, str] = {}
 
-    def item(self, number: int) -> tuple[Json, str, Any]:
+    def item(self, number: str) -> tuple[Json, str, Any]:
         """Returns an item, its kind, and the details of that kind."""
-        item = self.index[str(number)]
+        item = self.index[number]
         kind, details = next(iter(item["inner"].items()))
         return item, kind, details
 
-    def collect(self, number: int, path: str) -> None:
+    def collect(self, number: str, path: str) -> None:
         """Records an item and everything that can be imported from it."""
         self.paths.append(path)
-        if str(number) not in self.index:
+        if number not in self.index:
             return
         self.path_of.setdefault(number, path)
         _, kind, details = self.item(number)
@@ -91,6 +117,28 @@ class Library:
         suffix = ".await" if function["header"]["is_async"] else ""
         return [f"let _: {self.spell(signature['output'], own)} = {path}({arguments}){suffix};"]
 
+    def can_grow(self, item: Json, details: Json) -> bool:
+        """Whether a program can build a struct without naming every field, so that it may gain one."""
+        for _, _, block in map(self.item, details["impls"]):
+            if block["trait"] is not None:
+                if block["trait"]["path"].endswith("Default"):
+                    return True
+                continue
+            for _, kind, inner in map(self.item, block["items"]):
+                if kind == "function" and all(name != "self" for name, _ in inner["sig"]["inputs"]):
+                    output = json.dumps(inner["sig"]["output"])
+                    if '"Self"' in output or json.dumps(item["id"]) in output:
+                        return True
+        return "non_exhaustive" in item["attrs"]
+
+    def literal(self, path: str, item: Json, details: Json) -> list[str]:
+        """A struct literal with every field, if that is the only way to build the struct."""
+        shape = details["kind"].get("plain") if isinstance(details["kind"], dict) else None
+        if shape is None or shape["has_stripped_fields"] or self.can_grow(item, details):
+            return []
+        fields = ", ".join(f"r#{field['name']}: any()" for field, _, _ in map(self.item, shape["fields"]))
+        return [f"let _ = {path} {{ {fields} }};"]
+
     def members(self, path: str, details: Json) -> list[str]:
         """Uses of the fields, methods and constants of a struct or an enum."""
         shape = details.get("kind")
@@ -104,21 +152,21 @@ class Library:
                 lines += self.call(member, inner, path) if kind == "function" else [f"let _ = {member};"]
         return lines
 
-    def uses(self, number: int, path: str) -> list[str]:
+    def uses(self, number: str, path: str) -> list[str]:
         """Statements that depend on the signature of an item."""
-        _, kind, details = self.item(number)
+        item, kind, details = self.item(number)
         if kind == "function":
             return self.call(path, details, "_")
         if kind in ("struct", "enum") and not is_generic(details["generics"]):
-            return self.members(path, details)
+            return self.members(path, details) + (self.literal(path, item, details) if kind == "struct" else [])
         return []
 
 
 def main() -> None:
-    """Reads the JSON from standard input."""
-    crate = json.load(sys.stdin)
-    library = Library(crate["index"])
-    library.collect(crate["root"], "baton")
+    """Takes the JSON files of the crates as arguments, that of the root package first."""
+    index, root = load(sys.argv[1:])
+    library = Library(index)
+    library.collect(root, "baton")
     print(HEADER)
     parents: dict[str, list[str]] = {}
     for parent, _, name in (path.rpartition("::") for path in sorted(library.paths[1:])):
@@ -127,7 +175,8 @@ def main() -> None:
         print(f"use {parent}::{{{', '.join(names)}}};")
     for count, (number, path) in enumerate(sorted(library.path_of.items(), key=lambda entry: entry[1])):
         if lines := library.uses(number, path):
-            print(f"async fn item{count}() {{", *lines, sep="\n    ", end="\n}\n")
+            prefix = "async " if any(".await" in line for line in lines) else ""
+            print(f"{prefix}fn item{count}() {{", *lines, sep="\n    ", end="\n}\n")
 
 
 if __name__ == "__main__":

@@ -3,6 +3,8 @@
 
 pub mod change;
 pub mod claims;
+#[doc(hidden)]
+pub mod defaults;
 pub mod dereference;
 pub(crate) mod failpoint;
 mod grouped;

@@ -20,7 +20,7 @@ use crate::{
             validate::Desired,
         },
         failover::{
-            records::{Records, executor::DelegationState},
+            records::{Records, executor::DelegationState, pods::KnownPods},
             reporter::RecoveryReporter,
             switchovers::Switchovers,
         },
@@ -159,9 +159,11 @@ async fn work(
     let timer = clock.clone();
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());
     let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)).owned_by(&desired.uid));
+    let pods = KnownPods::default();
+    pods.update(&desired.policy.servers, |_| false);
     let ports = Arc::new(ClusterPorts {
         servers: Arc::clone(&servers),
-        records: journal(),
+        records: journal().with_pods(pods),
         switchovers: Switchovers::new(client, &key.namespace),
         operations: None,
         routing: routed,

@@ -52,7 +52,7 @@ pub async fn run(session: &mut Session, args: &AckArgs) -> Result<CommandOutcome
         acknowledged
             .push(api_call("annotate the MysqlFailover", session.access.api().patch(&name, &params, &patch)).await?);
         let cause = pods.for_record(&found).in_text(record::cause(&found));
-        print_progress(session, to_stderr, &format!("{name} acknowledged: {cause}"))?;
+        print_progress(session, to_stderr, &format!("MysqlFailover {name} acknowledged: {cause}"))?;
     }
     let mut ended = CommandOutcome::Done;
     if args.wait.wait {

@@ -78,7 +78,7 @@ fn holds(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Str
 
 /// Returns the latest failover or switchover of the primary, if it started within the last 24 hours.
 fn newest(records: &[MysqlFailover], now: Timestamp) -> Option<&MysqlFailover> {
-    let of_primary = records.iter().filter(|record| record.spec.role == LostRole::Primary);
+    let of_primary = records.iter().filter(|record| record.spec.role == LostRole::Primary && !record.is_first_start());
     let newest = of_primary.max_by_key(|record| record.began());
     newest.filter(|record| record.began().is_some_and(|began| now.duration_since(began) < RECENT))
 }

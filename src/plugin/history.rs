@@ -9,7 +9,7 @@ use super::{
     table::{indented, table},
 };
 use crate::{
-    api::{MysqlFailover, MysqlSwitchover},
+    api::{MysqlFailover, MysqlSwitchover, mysql_cluster::instances::names},
     render::{
         history::{self, Entry, Kind, TimelineEntry},
         pods::PodNames,
@@ -69,7 +69,10 @@ fn list(
     let row = |entry: Entry| {
         let age = entry.began.map(|began| times::age(began, now)).unwrap_or_default();
         let block = entry.block_ms.map(times::took).unwrap_or_default();
-        let mut row = vec![entry.name, age, entry.cause, entry.from, entry.to, block, entry.lost, entry.outcome];
+        // Earlier releases named records like pods: the cluster's name and a number.
+        let like_pod = |record: &MysqlFailover| names::number(&record.spec.cluster_name, &entry.name).is_some();
+        let name = if records.first().is_some_and(like_pod) { format!("myf/{}", entry.name) } else { entry.name };
+        let mut row = vec![name, age, entry.cause, entry.from, entry.to, block, entry.lost, entry.outcome];
         if wide {
             row.extend([entry.noted, entry.reason, entry.message]);
         }

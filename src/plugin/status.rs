@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::{
         ANNOTATION_PAUSE, MysqlCluster, MysqlClusterStatus, MysqlFailover,
-        mysql_cluster::{AnalysisStatus, QuarantineStatus},
+        mysql_cluster::{AnalysisStatus, QuarantineStatus, status::EffectiveSettings},
         mysql_failover::LostRole,
     },
     render::{
@@ -147,7 +147,7 @@ pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     format!("{name}: {primary}{epoch}{domain}\n{pause}")
 }
 
-/// Formats one cluster's conditions, servers, instances, problems, quarantined servers, and latest failover and
+/// Formats one cluster's conditions, servers, settings, instances, problems, quarantined servers, and latest failover and
 /// switchover.
 fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
@@ -155,6 +155,7 @@ fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, no
         headline(cluster, pods),
         conditions(&status, pods, now),
         servers(&status, pods),
+        status.effective.as_ref().map(settings).unwrap_or_default(),
         instances::list(cluster),
         instances::rollout(cluster, now),
         backups::summary(cluster, now),
@@ -187,6 +188,18 @@ fn servers(status: &MysqlClusterStatus, pods: &PodNames) -> String {
     });
     let rows: Vec<_> = rows.collect();
     if rows.is_empty() { String::new() } else { table(&["SERVER", "ROLE", "VERSION", "STATE", "PROBLEMS"], &rows) }
+}
+
+/// Formats the settings whose defaults depend on `spec.instances`.
+fn settings(effective: &EffectiveSettings) -> String {
+    let rows = [
+        ("durability.mode", &effective.durability_mode),
+        ("detection.tier", &effective.detection_tier),
+        ("detection.replicationSettings", &effective.replication_settings),
+        ("failover.readOnlyPrimary", &effective.read_only_primary),
+        ("failover.rebuild", &effective.rebuild),
+    ];
+    table(&["SETTING", "IN EFFECT"], &rows.map(|(name, value)| vec![name.to_owned(), value.clone()]))
 }
 
 /// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
@@ -227,7 +240,7 @@ fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
 /// Formats one line each for the latest failover and the latest switchover.
 fn last(records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let newest = |switchover: bool| {
-        let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
+        let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && !record.is_first_start();
         let own = records.iter().filter(of_primary).filter(|record| record::is_switchover(record) == switchover);
         own.max_by_key(|record| record.began())
     };

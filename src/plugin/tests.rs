@@ -217,6 +217,14 @@ pub(super) fn refused() -> Value {
     record
 }
 
+/// Returns the record of a new cluster's first start.
+pub(super) fn first_start() -> Value {
+    let mut record = succeeded();
+    record["metadata"]["labels"] = json!({ "mysql.baton.dev/first-start": "true" });
+    record["spec"]["cause"]["analysis"] = json!("NoWritablePrimary");
+    record
+}
+
 /// Returns the record of a successful switchover.
 pub(super) fn switched_over() -> Value {
     let mut record = succeeded();

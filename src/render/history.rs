@@ -25,7 +25,7 @@ pub struct Entry {
     pub recorded: bool,
     /// Start time of the failover or switchover.
     pub began: Option<Timestamp>,
-    /// Analysis code, `Forced` or `Switchover`.
+    /// Analysis code, `Forced`, `Switchover` or `FirstStart`.
     pub cause: String,
     /// Address of the old primary.
     pub from: String,
@@ -85,12 +85,16 @@ pub(crate) fn named_entries(records: &[MysqlFailover], switchovers: &[MysqlSwitc
 fn of_record(found: &MysqlFailover) -> Entry {
     let status = found.status.clone().unwrap_or_default();
     let cause = &found.spec.cause;
+    let (analysis, from) = match found.is_first_start() {
+        true => ("FirstStart".to_owned(), None),
+        false => (cause.analysis.clone(), status.old_primary.clone().or_else(|| cause.server.clone())),
+    };
     Entry {
         name: found.name_any(),
         recorded: true,
         began: found.began(),
-        cause: cause.analysis.clone(),
-        from: status.old_primary.clone().or_else(|| cause.server.clone()).unwrap_or_default(),
+        cause: analysis,
+        from: from.unwrap_or_default(),
         to: status.new_primary.clone().unwrap_or_default(),
         block_ms: record::block_ms(found),
         lost: record::lost(found),

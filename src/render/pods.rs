@@ -1,5 +1,5 @@
-//! Shows servers that are pods by their pod names. Resources store only addresses, and the address of a pod is an IP
-//! address that Kubernetes may later give to another pod.
+//! Shows servers that are pods by their pod names. Resources refer to servers by address, and the address of a pod is an
+//! IP address that Kubernetes may later give to another pod.
 
 use std::{collections::BTreeMap, fmt::Display};
 
@@ -45,11 +45,12 @@ impl PodNames {
         Self(by_address.into_iter().filter_map(entry).collect())
     }
 
-    /// Builds the map of pod names from the operator's cached state. That state has the labels of pods but not their
-    /// names, so only instances and the pods of a StatefulSet get one.
+    /// Builds the map of pod names from the operator's cached state. The state from a replica of an earlier release has
+    /// only the labels of pods, so that only instances and the pods of a StatefulSet get a name.
     pub(crate) fn from_cache(policy: &Policy, snapshot: &Snapshot) -> Self {
         let entries = policy.servers.iter().filter(|(_, facts)| facts.pod).filter_map(|(addr, facts)| {
-            let name = facts.labels.get(LABEL_INSTANCE).or(facts.labels.get(LABEL_POD_NAME))?.clone();
+            let labeled = facts.labels.get(LABEL_INSTANCE).or(facts.labels.get(LABEL_POD_NAME));
+            let name = facts.pod_name.as_ref().or(labeled)?.clone();
             let uuid = snapshot.last(addr).map(|observation| observation.identity.uuid.clone());
             Some((addr.to_string(), PodName { name, since: None, uuid }))
         });
@@ -83,9 +84,9 @@ impl PodNames {
         Self(self.0.iter().filter(|(_, pod)| older(pod)).map(|(addr, pod)| (addr.clone(), pod.clone())).collect())
     }
 
-    /// Returns the pod names for the addresses in a MysqlFailover record. An address is named after the pod that
-    /// already had it when the recovery began, or after the only pod with the `server_uuid` that the record stores for
-    /// it.
+    /// Returns the pod names for the addresses in a MysqlFailover record. An address for which the record stores no
+    /// name is named after the pod that already had it when the recovery began, or after the only pod with the
+    /// `server_uuid` that the record stores for it.
     pub(crate) fn for_record(&self, record: &MysqlFailover) -> Self {
         let mut names = self.at(record.began());
         let Some(status) = &record.status else { return names };
@@ -96,6 +97,8 @@ impl PodNames {
                 names.0.insert(address.clone(), pod.clone());
             }
         }
+        let stored = |name: &String| PodName { name: name.clone(), since: None, uuid: None };
+        names.0.extend(status.pods.iter().map(|(address, name)| (address.clone(), stored(name))));
         names
     }
 

@@ -60,9 +60,12 @@ pub fn is_switchover(record: &MysqlFailover) -> bool {
 }
 
 /// Returns the time for which clients could not write, in milliseconds. For a failover, it is measured from the first
-/// sign of the failure.
+/// sign of the failure. The first start of a cluster has none.
 #[must_use]
 pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
+    if record.is_first_start() {
+        return None;
+    }
     if is_switchover(record) {
         let block_ms = recovery_of(record).ok().as_ref().and_then(write_block_ms)?;
         return i64::try_from(block_ms).ok();
@@ -98,9 +101,13 @@ pub fn cause(record: &MysqlFailover) -> String {
     let reason = cause.reason.as_deref().filter(|reason| !reason.is_empty());
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     let old = record.status.as_ref().and_then(|status| status.old_primary.as_ref());
-    let preposition = if kind(record).is_requested() { "of" } else { "on" };
+    let preposition = if kind(record).is_requested() || record.is_first_start() { "of" } else { "on" };
     let of = cause.server.as_ref().or(old).map(|server| format!(" {preposition} {server}")).unwrap_or_default();
-    let what = if kind(record) == RecoveryKind::Forced { "Forced failover" } else { &cause.analysis };
+    let what = match kind(record) {
+        RecoveryKind::Forced => "Forced failover",
+        _ if record.is_first_start() => "First start",
+        _ => &cause.analysis,
+    };
     format!("{what}{of}{reason}")
 }
 
@@ -164,11 +171,12 @@ pub fn phase_description(phase: FailoverPhase) -> &'static str {
     }
 }
 
-/// Summarizes a MysqlFailover record in one line: name, age, cause and result.
+/// Summarizes a MysqlFailover record in one line: name, age, cause and result. The kind precedes the name, because a
+/// record of an earlier release is named like a pod.
 #[must_use]
 pub fn brief(record: &MysqlFailover, now: Timestamp) -> String {
     let ago = record.began().map(|began| format!(", {} ago", times::age(began, now))).unwrap_or_default();
-    format!("{}{ago}: {}; {}", record.name_any(), cause(record), result(record))
+    format!("MysqlFailover {}{ago}: {}; {}", record.name_any(), cause(record), result(record))
 }
 
 /// Describes a recovery step, for example `StopReceiver on db-2:3306 done in 8 ms`.

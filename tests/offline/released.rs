@@ -1,17 +1,56 @@
 //! The compatibility promises of docs/versions.md, tested against the files in `tests/released`.
 
 mod interfaces;
-#[rustfmt::skip]
-#[path = "../released/6b150e1/library.rs"]
-mod library;
+mod schemas;
 mod stored;
+
+#[path = "../released/6b150e1"]
+mod release_6b150e1 {
+    #[rustfmt::skip]
+    mod library;
+    mod resources;
+    mod traits;
+}
+
+#[path = "../released/0b8b100"]
+mod release_0b8b100 {
+    #[rustfmt::skip]
+    mod library;
+    mod resources;
+    mod traits;
+}
 
 use std::{fs, path::PathBuf};
 
-fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released/6b150e1").join(name)
+use serde_json::Value;
+
+/// The commits of all releases, oldest first.
+const RELEASES: [&str; 2] = ["6b150e1", "0b8b100"];
+
+fn path(release: &str, name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)
 }
 
-fn read(name: &str) -> String {
-    fs::read_to_string(path(name)).unwrap()
+fn read(release: &str, name: &str) -> String {
+    fs::read_to_string(path(release, name)).unwrap()
+}
+
+fn read_lines(release: &str, name: &str) -> Vec<Value> {
+    read(release, name).lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn current(file: &str) -> String {
+    fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+#[test]
+fn every_release_is_tested() {
+    let entries = fs::read_dir(path("", "")).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir());
+    let folders: Vec<_> = entries.map(|entry| entry.file_name().into_string().unwrap()).collect();
+    assert!(folders.iter().all(|folder| RELEASES.contains(&folder.as_str())), "{folders:?}");
+    assert!(RELEASES.iter().all(|release| current("docs/versions.md").contains(release)));
 }

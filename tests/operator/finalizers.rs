@@ -10,7 +10,7 @@ use serde_json::json;
 use super::fixture::{API_SERVER, Fixture, TIMEOUT, servers_of};
 
 const CLUSTER: (&str, &str) = ("MysqlCluster", "shop");
-const RECORD: (&str, &str) = ("MysqlFailover", "shop-1");
+const RECORD: (&str, &str) = ("MysqlFailover", "shop-epoch-1");
 
 /// Kills the primary, and deletes `objects` while the operator is frozen with a receiver stopped.
 async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Fixture, Topology) {

@@ -282,7 +282,7 @@ impl Fixture {
 
 /// Creates the Lease as a graceful shutdown leaves it, so that the operator leads at once. It would wait a whole lease
 /// duration for a Lease that it created itself.
-async fn create_released_lease(kubernetes: &Kubernetes, given: &[&str]) {
+pub async fn create_released_lease(kubernetes: &Kubernetes, given: &[&str]) {
     let value = |flag: &str| given.iter().copied().skip_while(|word| *word != flag).nth(1);
     let namespace = value("--lease-namespace").unwrap_or(kubernetes.namespace());
     let metadata = json!({ "name": value("--lease-name").unwrap_or("baton") });

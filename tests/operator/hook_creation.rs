@@ -39,7 +39,7 @@ async fn hook_rejected_by_quota_is_reported_and_does_not_block_failover() {
     let fixture = with_hooks("quota", &topology, &hooks).await;
     set_zero_quota(&fixture, "count/jobs.batch").await;
     topology.servers[0].crash().unwrap();
-    let record = fixture.record("shop-1", "finished running its hooks", hooks_finished).await;
+    let record = fixture.record("shop-epoch-1", "finished running its hooks", hooks_finished).await;
     assert_eq!(record["phase"], "Succeeded", "{record:#}");
     assert!(all_messages_contain(&record, "exceeded quota: none"), "{record:#}");
 }

@@ -104,10 +104,10 @@ async fn failover_runs_each_hook_once_and_in_order() {
     let _kubelet = kubelet(&fixture, &logs);
     let (old, new) = (topology.servers[0].addr().to_string(), topology.servers[1].addr().to_string());
     topology.servers[0].crash().unwrap();
-    fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     // Kill the leader while the hooks run. The next leader must not create their Jobs again.
     restart_operator(&mut fixture).await;
-    let record = fixture.record("shop-1", "finished running its hooks", hooks_finished).await;
+    let record = fixture.record("shop-epoch-1", "finished running its hooks", hooks_finished).await;
     let wanted = [
         ("ask", "PreFailover", "Succeeded"),
         ("tell", "OnFailureDetection", "Succeeded"),
@@ -118,7 +118,7 @@ async fn failover_runs_each_hook_once_and_in_order() {
     ];
     let wanted = wanted.map(|(name, on, outcome)| (name.to_owned(), on.to_owned(), outcome.to_owned()));
     assert_eq!(hook_runs(&record), wanted, "{record:#}");
-    assert!(record["hooks"][4]["message"].as_str().unwrap().starts_with("no such ticket: shop-1"), "{record:#}");
+    assert!(record["hooks"][4]["message"].as_str().unwrap().starts_with("no such ticket: shop-epoch-1"), "{record:#}");
     let jobs = fixture.kubernetes.list("Job").await.unwrap();
     let hooks = jobs.iter().filter(|job| job.metadata.name.as_ref().unwrap().contains("-hook-"));
     assert_eq!(hooks.count(), wanted.len(), "each hook must have exactly one Job");
@@ -134,7 +134,7 @@ async fn failover_runs_each_hook_once_and_in_order() {
     );
     assert_eq!(payload["ORC_FAILURE_CLUSTER_DOMAIN"], "shop.db.example");
     let rows = platform.value("SELECT GROUP_CONCAT(record, ' ', old, ' ', new) FROM app.jobs").await.unwrap();
-    assert_eq!(rows, format!("shop-1 {old} {new}"));
+    assert_eq!(rows, format!("shop-epoch-1 {old} {new}"));
 }
 
 #[tokio::test]
@@ -216,7 +216,7 @@ async fn hung_hook_is_terminated_at_its_timeout() {
     let logs = Folder::new().unwrap();
     let _kubelet = kubelet(&fixture, &logs);
     topology.servers[0].crash().unwrap();
-    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let ended = |outcome: &str| ["Succeeded", "Failed"].contains(&outcome);
     assert!(
         hook_runs(&record).iter().all(|(.., outcome)| !ended(outcome)),
@@ -224,7 +224,7 @@ async fn hung_hook_is_terminated_at_its_timeout() {
     );
     let hooks_finished =
         |status: &Value| hook_runs(status).iter().filter(|(.., outcome)| outcome == "Failed").count() == 2;
-    fixture.record("shop-1", "finished running its hooks", hooks_finished).await;
+    fixture.record("shop-epoch-1", "finished running its hooks", hooks_finished).await;
 
     let cluster_spec = json!({ "discovery": { "follow": false }, "hooks": slow(&["PreFailover"], "Abort", "3s") });
     fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &cluster_spec).await.unwrap();
@@ -269,7 +269,7 @@ async fn user_input_cannot_inject_into_http_sql_or_shell_hooks() {
     let _kubelet = kubelet(&fixture, &logs);
     let asked = json!({ "clusterName": "shop", "requestedBy": who, "reason": why });
     fixture.switch_over("tonight", asked).await;
-    let record = fixture.record("shop-1", "finished running its hooks", hooks_finished).await;
+    let record = fixture.record("shop-epoch-1", "finished running its hooks", hooks_finished).await;
     let outcomes: Vec<_> =
         hook_runs(&record).into_iter().map(|(name, _, outcome)| format!("{name} {outcome}")).collect();
     assert_eq!(outcomes, ["who Succeeded", "why Failed", "row Succeeded", "script Succeeded"], "{record:#}");

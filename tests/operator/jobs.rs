@@ -51,7 +51,7 @@ impl Lost {
     }
 
     fn record(&self) -> String {
-        format!("{}-1", self.name)
+        format!("{}-epoch-1", self.name)
     }
 
     async fn succeeds(&self, fixture: &Fixture) -> Value {
@@ -211,7 +211,8 @@ async fn operator_executes_failover_if_job_never_starts() {
     let mut jobs = fixture.jobs();
     let job = next(&mut jobs, &fixture).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0));
-    for text in ["this Job has no failover to execute", "MysqlFailover shop-1 has already finished in phase Succeeded"]
+    for text in
+        ["this Job has no failover to execute", "MysqlFailover shop-epoch-1 has already finished in phase Succeeded"]
     {
         assert!(jobs.log(&job).contains(text), "{text}: {}", jobs.log(&job));
     }
@@ -229,7 +230,7 @@ async fn job_completes_a_failover_that_the_operator_started() {
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0), "{}", jobs.log(&job));
     assert!(text(&record, "/executor").starts_with(&job), "{record:#}");
     assert_eq!(done(&record, "Unfence"), 1, "{record:#}");
-    assert!(fixture.logged("delegated the recovery to a Job", "recovery").contains(&json!("shop-1")));
+    assert!(fixture.logged("delegated the recovery to a Job", "recovery").contains(&json!("shop-epoch-1")));
 
     // Repeat with a Job that is killed, so that the operator must take the failover back.
     let mut jobs = fixture.jobs().with(&[&fixture.failpoint("KILL before:ForgetSource")]);

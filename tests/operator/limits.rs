@@ -147,7 +147,7 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
 
     let crashed = Instant::now();
     healthy.servers[0].crash().unwrap();
-    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     println!("failed over after {} ms: {}", crashed.elapsed().as_millis(), record["timings"]);
     assert_eq!(record["newPrimary"], healthy.servers[1].addr().to_string());
     assert_under_limit(&fixture, "with all input");

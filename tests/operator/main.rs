@@ -10,6 +10,7 @@ mod administration;
 mod api;
 mod bind;
 mod client;
+mod defaults;
 mod dns_hook;
 mod evicted;
 mod examples;

@@ -40,7 +40,7 @@ async fn only_the_older_of_two_objects_that_discover_one_topology_fails_over() {
         .until("probed after the restart", async || fixture.log().contains("/first, so Baton takes no action"))
         .await;
     topology.servers[0].crash().unwrap();
-    fixture.record("first-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record("first-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     assert!(writable(&topology.servers[1]).await && !writable(&topology.servers[2]).await);
     assert_eq!(fixture.kubernetes.list("MysqlFailover").await.unwrap().len(), 1);
     assert_owned_by(&fixture, "second", "first").await;
@@ -66,7 +66,7 @@ async fn mariadb_servers_conflict_at_other_addresses_but_not_by_server_id_alone(
     assert_owned_by(&fixture, "alias", "shop").await;
 
     crm.servers[0].crash().unwrap();
-    fixture.record("crm-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record("crm-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     assert!(writable(&crm.servers[1]).await);
     fixture.condition("shop", "FailoverReady", "True", "Ready").await;
 }

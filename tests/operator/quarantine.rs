@@ -106,7 +106,7 @@ async fn saved(series: Series, name: &str) {
         entry(&fixture, &old, "the status shows the quarantine", |found| found["export"]["state"] != Value::Null).await;
     assert_eq!(found["extra"]["count"], 7, "{found}");
     assert_eq!(found["acknowledged"], "Possible", "commits did not wait for a semi-sync ACK: {found}");
-    assert_eq!(found["record"], "shop-1", "{found}");
+    assert_eq!(found["record"], "shop-epoch-1", "{found}");
     let instructions = found["instructions"].to_string();
     assert!(
         instructions.contains("Export the errant transactions: ") && instructions.contains("Rebuild "),
@@ -135,7 +135,7 @@ async fn saved(series: Series, name: &str) {
     let file = volume.path().join(&place);
     let manifest = std::fs::read(file.with_extension("json")).unwrap();
     let manifest: Manifest = serde_json::from_slice(&manifest).unwrap();
-    assert_eq!((manifest.count, manifest.record.as_str(), manifest.file), (7, "shop-1", place));
+    assert_eq!((manifest.count, manifest.record.as_str(), manifest.file), (7, "shop-epoch-1", place));
     let reader = series.binlog_reader().unwrap();
     let args = ["--base64-output=DECODE-ROWS", "--verbose", &file.to_string_lossy()];
     let text = run(&reader.to_string_lossy(), &args).unwrap();

@@ -22,5 +22,5 @@ async fn recreated_cluster_continues_from_the_epoch_stored_on_servers() {
         })
         .await;
     topology.servers[0].crash().unwrap();
-    fixture.record("shop-21", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    fixture.record("shop-epoch-21", "Succeeded", |status| status["phase"] == "Succeeded").await;
 }

@@ -55,7 +55,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     });
     fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
     let (asked, at_us) = (Instant::now(), writers.mark("asked"));
-    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     println!("writable {} ms after the spec change; {}", asked.elapsed().as_millis(), record["timings"]);
     assert_eq!((&record["oldPrimary"], &record["newPrimary"]), (&json!(primary), &json!(primary)), "{record}");
     fixture.condition("shop", "Writable", "True", "Writable").await;
@@ -81,7 +81,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     topology.servers[0].query("SET GLOBAL super_read_only = ON").await.unwrap();
     let reported = async || {
         let status = fixture.cluster("shop").await.data["status"].clone();
-        problems(&status, &primary).contains("MysqlFailover shop-1 recently tried to make the primary writable")
+        problems(&status, &primary).contains("MysqlFailover shop-epoch-1 recently tried to make the primary writable")
     };
     fixture.until("the status shows the reason", reported).await;
 }

@@ -81,7 +81,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     proxy.stop();
     let since = Instant::now();
     topology.servers[index].crash().unwrap();
-    let record = fixture.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let last = record["newPrimary"].as_str().unwrap().to_owned();
     points_to(&fixture, &names, last.rsplit_once(':').unwrap().0, since).await;
     fixture.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
@@ -147,7 +147,7 @@ async fn consul_keys_point_to_the_primary() {
     };
     points_to(&topology.servers[0].addr().to_string()).await;
     topology.servers[0].crash().unwrap();
-    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     points_to(record["newPrimary"].as_str().unwrap()).await;
     consul.write(&key, "other-host:3306").unwrap();
     points_to(record["newPrimary"].as_str().unwrap()).await;

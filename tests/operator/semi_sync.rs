@@ -111,7 +111,7 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(120)).await;
     println!("rows on the new primary {:?} ms after the kill", again.map(|again| (again - at_us) / 1000));
     assert!(again.is_some(), "{}", fixture.log_tail());
-    let record = fixture.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
     let new = topology.servers.iter().find(|server| record["newPrimary"] == server.addr().to_string()).unwrap();
     assert_eq!(new.value("SELECT @@global.rpl_semi_sync_source_wait_for_replica_count").await.unwrap(), "1");
     let lossless =

@@ -127,7 +127,7 @@ async fn replicas_take_over_from_a_single_leader_and_share_the_clusters() {
     let leader = group.leader().unwrap().clone();
     drop(group.replicas.remove(&leader));
     topology.servers[0].crash().unwrap();
-    let record = fixture.record(&format!("{shop}-1"), "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let record = fixture.record(&format!("{shop}-epoch-1"), "Succeeded", |status| status["phase"] == "Succeeded").await;
     assert_eq!(fixture.kubernetes.list("MysqlFailover").await.unwrap().len(), 1);
     fixture.kubernetes.delete("MysqlCluster", &copy).await.unwrap();
     group.balanced(&fixture).await;

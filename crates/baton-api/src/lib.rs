@@ -55,6 +55,8 @@ pub const LABEL_CLUSTER: &str = "mysql.baton.dev/cluster";
 pub const LABEL_ROLE: &str = "mysql.baton.dev/role";
 /// Label: name of the `MysqlFailover` that a managed object belongs to.
 pub const LABEL_RECORD: &str = "mysql.baton.dev/record";
+/// Label on a `MysqlFailover` that made the first primary of a new cluster writable. Its value is `true`.
+pub const LABEL_FIRST_START: &str = "mysql.baton.dev/first-start";
 /// Label: name of the hook that a Job runs.
 pub const LABEL_HOOK: &str = "mysql.baton.dev/hook";
 /// Label: name of the `MysqlFleet` that manages a `MysqlCluster`.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use status::MysqlFailoverStatus;
 
-use super::ANNOTATION_ACKNOWLEDGED_BY;
+use super::{ANNOTATION_ACKNOWLEDGED_BY, LABEL_FIRST_START};
 
 /// Value of `spec.cause.analysis` for a failover that a user forces.
 pub const FORCED: &str = "Forced";
@@ -102,6 +102,13 @@ impl MysqlFailover {
     pub fn began(&self) -> Option<Timestamp> {
         let started = self.status.as_ref().and_then(|status| status.started_at.as_ref());
         started.map(|time| time.0).or(self.metadata.creation_timestamp.as_ref().map(|time| time.0))
+    }
+
+    /// Checks whether this recovery made the first primary of a new cluster writable. Nothing had failed in that case.
+    #[must_use]
+    pub fn is_first_start(&self) -> bool {
+        let labeled = self.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(LABEL_FIRST_START));
+        labeled && self.spec.cause.analysis != FORCED
     }
 
     /// Returns the user named in the `acknowledged-by` annotation, unless it is absent or empty.

@@ -13,9 +13,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::{
-        MysqlCluster, MysqlClusterStatus,
+        MysqlCluster, MysqlClusterSpec, MysqlClusterStatus,
         common::Truth,
-        mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus},
+        mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus, status::EffectiveSettings},
     },
     controllers::instances::members::{CREATING, STOPPED},
     core::{
@@ -174,7 +174,8 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
         (status.answering, status.expected_failover_seconds, status.analyses) = (None, None, Vec::new());
         status.servers.retain(|server| server.discovered);
     }
-    if let Some(last) = newer(input.last_failover.as_ref(), previous.last_failover.as_ref()) {
+    let stored = previous.last_failover.as_ref();
+    if let Some(last) = newer(input.last_failover.as_ref(), stored).filter(|last| keeps_epoch_holder(last, stored)) {
         status.last_failover = Some(last.clone());
     }
     if let Some(last) = newer(input.last_switchover.as_ref(), previous.last_switchover.as_ref()) {
@@ -237,6 +238,27 @@ fn newer<'a>(given: Option<&'a FailoverSummary>, stored: Option<&FailoverSummary
     given.filter(|given| stored.is_none_or(|stored| stored.record == given.record || stored.time.0 <= given.time.0))
 }
 
+/// Checks that writing `given` does not assign the epoch to a record that may have lost it. `status.lastFailover.record`
+/// names the holder of the epoch, and a recovery writes itself there before it leaves `Pending`.
+fn keeps_epoch_holder(given: &FailoverSummary, stored: Option<&FailoverSummary>) -> bool {
+    let is = |phase| given.phase == phase_name(phase);
+    match stored {
+        Some(stored) => stored.record == given.record || !(is(Phase::Pending) || is(Phase::Refused)),
+        None => !is(Phase::Pending),
+    }
+}
+
+/// Returns the values of `status.effective`.
+pub(super) fn effective(spec: &MysqlClusterSpec) -> EffectiveSettings {
+    EffectiveSettings {
+        durability_mode: format!("{:?}", spec.durability.mode),
+        detection_tier: format!("{:?}", spec.detection.tier),
+        replication_settings: format!("{:?}", spec.detection.replication_settings),
+        read_only_primary: format!("{:?}", spec.failover.read_only_primary),
+        rebuild: format!("{:?}", spec.failover.rebuild),
+    }
+}
+
 fn server(view: &ServerView) -> ServerStatus {
     let mut problems = view.problems.clone();
     if view.maintenance {
@@ -291,7 +313,7 @@ fn wanted(input: &StatusInput) -> Vec<DesiredCondition> {
 }
 
 /// Returns why a cluster has no engine, if that is because its instances are being created or are stopped.
-fn without_instances(input: &StatusInput) -> Option<&Problem> {
+pub(super) fn without_instances(input: &StatusInput) -> Option<&Problem> {
     input.problem.as_ref().filter(|problem| [CREATING, STOPPED].contains(&problem.category.as_str()))
 }
 

@@ -15,9 +15,15 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::status::{StatusInput, render};
+use super::{
+    defaults,
+    status::{StatusInput, effective, render, without_instances},
+};
 use crate::{
-    api::{FIELD_MANAGER, MysqlClusterStatus, mysql_cluster::DurabilityMode},
+    api::{
+        FIELD_MANAGER, MysqlClusterStatus,
+        mysql_cluster::{DurabilityMode, status::EffectiveSettings},
+    },
     controllers::failover::records::stored::{StoredCluster, clusters, parse_spec},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},
@@ -64,18 +70,29 @@ struct Stored {
     /// The stored spec does not enable semi-sync, so `status.semiSync` must be removed. This is read from the stored
     /// object because the engine's view may be older than its spec.
     ends_semi_sync: bool,
+    /// The settings of the stored spec, or `None` if it cannot be parsed.
+    settings: Option<EffectiveSettings>,
+    generation: Option<i64>,
 }
 
 impl Stored {
     fn of(object: &StoredCluster) -> Self {
-        let ends_semi_sync = parse_spec(object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
-        Self { status: object.status.clone(), ends_semi_sync }
+        let spec = parse_spec(object);
+        let ends_semi_sync = spec.as_ref().is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
+        let (settings, generation) = (spec.as_ref().map(effective), object.metadata.generation);
+        Self { status: object.status.clone(), ends_semi_sync, settings, generation }
     }
 
     /// Returns the status to write, or `None` if the stored status is up to date.
     fn update(&self, input: &StatusInput) -> Option<MysqlClusterStatus> {
         let mut status = render(input, &self.status.clone().unwrap_or_default(), Timestamp::now());
         status.semi_sync.take_if(|_| self.ends_semi_sync);
+        // While a spec is rejected or has not been processed, the previous one stays in effect.
+        let accepted =
+            (input.problem.is_none() || without_instances(input).is_some()) && input.generation == self.generation;
+        if self.settings.is_some() && (accepted || status.effective.is_none()) {
+            status.effective.clone_from(&self.settings);
+        }
         Some(status).filter(|status| self.status.as_ref() != Some(status))
     }
 }
@@ -88,6 +105,7 @@ pub struct StatusWriter {
     newest: Option<Stored>,
     pace: Duration,
     permits: WritePermits,
+    stores_defaults: bool,
 }
 
 impl StatusWriter {
@@ -100,6 +118,7 @@ impl StatusWriter {
             newest: None,
             pace: PACE,
             permits: WritePermits::default(),
+            stores_defaults: false,
         }
     }
 
@@ -107,6 +126,13 @@ impl StatusWriter {
     #[must_use]
     pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
         Self { permits, ..self }
+    }
+
+    /// Makes the writer also store the [`defaults`] in the spec. It reads the object after every change of the spec
+    /// anyway, and the defaults are then present before the first status is.
+    #[must_use]
+    pub(crate) fn storing_defaults(self) -> Self {
+        Self { stores_defaults: true, ..self }
     }
 
     /// Overrides the minimum time between two ordinary writes.
@@ -204,6 +230,17 @@ impl StatusWriter {
             return Ok(false);
         }
         let mut object = self.read().await?;
+        let defaulted = match self.stores_defaults {
+            true => Box::pin(defaults::store(&self.api, &self.key, &mut object)).await,
+            false => Ok(()),
+        };
+        let wrote = self.replace(object, input).await?;
+        // The status does not depend on the defaults. Without the cached copy, the retry reads the object again.
+        defaulted.inspect_err(|_| self.newest = None).map(|()| wrote)
+    }
+
+    /// Writes the status by compare-and-swap, starting from `object`.
+    async fn replace(&mut self, mut object: StoredCluster, input: &StatusInput) -> Result<bool, CallError> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         for attempt in 1.. {
             let stored = Stored::of(&object);

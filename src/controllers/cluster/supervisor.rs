@@ -20,7 +20,11 @@ use crate::{
     controllers::{
         cluster::{registry::ClusterHandle, validate},
         failover::{
-            evictions, jobs::FailoverJobs, operations::Operations, records::Records, reporter::RecoveryReporter,
+            evictions,
+            jobs::FailoverJobs,
+            operations::Operations,
+            records::{Records, pods::KnownPods},
+            reporter::RecoveryReporter,
             switchovers::Switchovers,
         },
         hooks::{self, Hooks},
@@ -119,6 +123,7 @@ struct Engine {
     server_epoch: watch::Receiver<Epoch>,
     hooks: Hooks,
     routes: Routes,
+    pods: KnownPods,
     /// Validated spec that the engine and its helper tasks currently use.
     spec: watch::Sender<Arc<validate::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
@@ -152,7 +157,7 @@ impl Engine {
         let hooks = hook_runner(context.clone());
         hooks.observe(&resources.objects);
         let (routes, evictions) = (Routes::start(context.clone()), evictions::run(context));
-        let ports = ports(shared, key, &spec.uid, Arc::clone(&servers), routing_receiver, hooks.clone());
+        let (ports, pods) = ports(shared, key, spec, Arc::clone(&servers), routing_receiver, hooks.clone());
         let rebuilds = crate::controllers::quarantine::rebuild::RebuildAdapter {
             shared: shared.clone(),
             key: key.clone(),
@@ -184,7 +189,6 @@ impl Engine {
             spawn(evictions),
             spawn(hooks.clone().run_detection_hooks()),
         ];
-        let listed = false;
         Self {
             desired,
             options,
@@ -193,11 +197,12 @@ impl Engine {
             server_epoch,
             hooks,
             routes,
+            pods,
             spec: spec_sender,
             view,
             queries,
             published,
-            listed,
+            listed: false,
             _tasks,
         }
     }
@@ -242,6 +247,10 @@ impl Engine {
         if Arc::ptr_eq(&self.spec.borrow(), spec) {
             return;
         }
+        let view = self.view.borrow();
+        let in_view = |addr: &ServerAddr| view.iter().flat_map(|view| &view.servers).any(|server| server.addr == *addr);
+        self.pods.update(&spec.policy.servers, |addr| spec.primary.as_ref() == Some(addr) || in_view(addr));
+        drop(view);
         let options = inputs::options(&spec.connect);
         self.options.send_if_modified(|old| {
             let changed = !inputs::same_options(old, &options);
@@ -267,18 +276,23 @@ fn hook_runner(routing::RouteContext { shared, key, desired, view }: routing::Ro
     Hooks::new(hooks::HookContext { shared, key, records, switchovers, desired, view })
 }
 
-/// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes.
+/// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes. Also returns the pod
+/// names that the ports store in records, which the caller keeps up to date.
 fn ports(
     shared: &Shared,
     key: &ClusterKey,
-    uid: &str,
+    spec: &validate::Desired,
     servers: Arc<MysqlServers>,
     routing: watch::Receiver<Option<Arc<Routing>>>,
     hooks: Hooks,
-) -> Arc<ClusterPorts> {
-    Arc::new(ClusterPorts {
+) -> (Arc<ClusterPorts>, KnownPods) {
+    let (uid, pods) = (&spec.uid, KnownPods::default());
+    pods.update(&spec.policy.servers, |_| false);
+    let ports = Arc::new(ClusterPorts {
         servers,
-        records: Records::new(&shared.client, key.clone()).with_finalizers(shared.limiter.clone()),
+        records: Records::new(&shared.client, key.clone())
+            .with_finalizers(shared.limiter.clone())
+            .with_pods(pods.clone()),
         switchovers: Switchovers::new(&shared.client, &key.namespace),
         operations: Some(Operations::new(&shared.client, &key.namespace)),
         routing,
@@ -290,7 +304,8 @@ fn ports(
         reporter: RecoveryReporter::new(key.clone(), uid, shared.events.clone()),
         shutdown: shared.shutdown.clone(),
         limiter: shared.limiter.clone(),
-    })
+    });
+    (ports, pods)
 }
 
 /// Returns the factory for the cluster's failover Jobs, or `None` if Jobs are disabled.

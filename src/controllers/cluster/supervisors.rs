@@ -23,7 +23,7 @@ use crate::{
         shared::Shared,
         tasks::{Task, spawn},
     },
-    core::model::id::ClusterKey,
+    core::{failover::recovery::Phase, model::id::ClusterKey},
     telemetry::{
         event::{
             Event,
@@ -147,7 +147,9 @@ impl Supervisor<'_> {
                 // executed them, because the metrics of a Job are never scraped.
                 if self.started && self.clusters.contains_key(&key) && self.monitors(&key) {
                     for (phase, record) in ended(&before, &records) {
-                        let outcome = RecoveryOutcome::of(phase);
+                        // A successful first start must not raise the alert for a recovery.
+                        let uneventful = record.is_first_start() && phase == Phase::Succeeded;
+                        let outcome = RecoveryOutcome::of(phase).filter(|_| !uneventful);
                         outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
                         // Only the leader sends the trace, to avoid duplicates.
                         if self.shared.leads_cluster(&key) {

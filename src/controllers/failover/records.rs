@@ -1,8 +1,10 @@
 //! Persists recoveries in `MysqlFailover` objects (records) and in `status.epoch` of their cluster.
 //!
-//! The record of an automatic failover has a deterministic name (`<cluster>-<epoch>`), so the API server creates it
-//! only once. The process that writes itself into `status.executor` by compare-and-swap executes the recovery. The new
-//! epoch takes effect when a second compare-and-swap writes it to the cluster's status.
+//! The record of an automatic failover has a deterministic name (`<cluster>-epoch-<epoch>`), so the API server
+//! creates it only once. The process that writes itself into `status.executor` by compare-and-swap executes the
+//! recovery. The new epoch takes effect when a second compare-and-swap writes it to the cluster's status, together with
+//! the record's name. That write decides between two records for one epoch, such as a user's and Baton's, or those of
+//! two releases during an upgrade.
 //!
 //! A call can take effect and still return an error, so the object is read again after an ambiguous failure. See
 //! docs/safety.md, "Failing over", rule 1.
@@ -10,9 +12,11 @@
 mod create;
 pub mod executor;
 pub(crate) mod finalizer;
+mod first_start;
 pub mod history;
 pub mod hooks;
 pub mod membership;
+pub(crate) mod pods;
 pub mod rebuild;
 mod requests;
 pub(crate) mod stored;
@@ -63,6 +67,8 @@ pub struct Records {
     /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
     /// has no permission to do.
     limiter: Option<RecoveryLimiter>,
+    /// Names of the cluster's pods, for `status.pods` of its records.
+    pods: pods::KnownPods,
 }
 
 /// Decision of one compare-and-swap attempt on an object's status.
@@ -110,7 +116,8 @@ impl Records {
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
-        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest: Mutex::new(None), limiter: None }
+        let (newest, pods) = Default::default();
+        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, limiter: None, pods }
     }
 
     /// Overrides the deadline for each API call.
@@ -143,8 +150,7 @@ impl Records {
             None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
         };
         let (cluster, record) = (protected.unwrap_or(cluster), record?);
-        // The `MysqlFailover`'s unique name already admits only one recovery for this epoch, so its status and the
-        // cluster's epoch can be written concurrently.
+        // No server is changed until both writes have succeeded, so they can be concurrent.
         let written = Box::pin(self.write(record, recovery, WriteAccess::Begin));
         let epoch = Box::pin(self.raise_epoch(cluster, &name, recovery));
         let (written, epoch) = tokio::join!(written, epoch);
@@ -212,7 +218,7 @@ impl Records {
         for _ in 0..CAS_ATTEMPTS_MAX {
             match record_swap(&record, recovery, access, self.lease_s)? {
                 Swap::Done => break,
-                Swap::Write(status) => record.status = Some(status),
+                Swap::Write(status) => record.status = Some(self.pods.added_to(status)),
             }
             let params = params();
             let put = self.records.replace_status(&name, &params, &record);
@@ -356,6 +362,10 @@ fn record_swap(
     status.claim = executor::claim(&before, lease_s, now);
     status.executor = status.executor.filter(|_| !matches!(access, WriteAccess::Delegate));
     status.acknowledged |= before.acknowledged;
+    status.pods.clone_from(&before.pods);
+    if found.is_first_start() {
+        first_start::clear_outage(&mut status);
+    }
     if !before.hooks.is_empty() {
         // Keep the stored hook results. They are written separately, and the executor's copy lacks them.
         status.hooks.clone_from(&before.hooks);
@@ -386,7 +396,7 @@ fn epoch_swap(
     let mut status = cluster.status.clone().unwrap_or_default();
     let current = status.epoch.unwrap_or_default();
     let wanted = i64::try_from(recovery.epoch.0).unwrap_or(i64::MAX);
-    let holder = status.last_failover.as_ref().map(|last| last.record.as_str());
+    let holder = status.last_failover.as_ref().map(|last| last.record.as_str()).or(status.first_start.as_deref());
     match current.cmp(&wanted) {
         std::cmp::Ordering::Equal if recovery.part == FailedRole::IntermediatePrimary => Ok(Swap::Done),
         _ if recovery.part == FailedRole::IntermediatePrimary => {
@@ -397,6 +407,10 @@ fn epoch_swap(
         std::cmp::Ordering::Equal => {
             let holder = holder.map_or_else(|| "another recovery".to_owned(), |name| format!("MysqlFailover {name}"));
             Err(JournalError::Lost(format!("epoch {current} was already started by {holder}")))
+        }
+        std::cmp::Ordering::Less if first_start::applies(cluster, recovery) => {
+            (status.epoch, status.first_start) = (Some(wanted), Some(name.to_owned()));
+            Ok(Swap::Write(status))
         }
         std::cmp::Ordering::Less => {
             status.epoch = Some(wanted);

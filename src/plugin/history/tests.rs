@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::plugin::tests::{healthy, now, record, refused, session, succeeded, switched_over, with};
+use crate::plugin::tests::{first_start, healthy, now, record, refused, session, succeeded, switched_over, with};
 
 fn asked_and_refused() -> serde_json::Value {
     json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -58,7 +58,7 @@ async fn target_resolves_to_a_cluster_or_a_record() {
         ended.map(|_| screen.text()).unwrap_or_else(|error| error.to_string())
     };
     assert!(printed("shop").await.starts_with("NAME"));
-    assert!(printed("shop-7").await.starts_with("shop-7, "));
+    assert!(printed("shop-7").await.starts_with("MysqlFailover shop-7, "));
     assert_eq!(printed("shop-8").await, "MysqlCluster or MysqlFailover shop-8 not found in namespace prod");
     let mut same = succeeded();
     same["metadata"]["name"] = json!("shop");
@@ -67,5 +67,23 @@ async fn target_resolves_to_a_cluster_or_a_record() {
         printed("shop").await,
         "a MysqlCluster and a MysqlFailover are both named shop; use myc/shop or myf/shop"
     );
-    assert!(printed("myf/shop").await.starts_with("shop, ") && printed("myc/shop").await.starts_with("NAME"));
+    assert!(
+        printed("myf/shop").await.starts_with("MysqlFailover shop, ") && printed("myc/shop").await.starts_with("NAME")
+    );
+}
+
+#[test]
+fn former_primary_is_shown_by_the_pod_name_in_its_record() {
+    let mut failover = succeeded();
+    failover["metadata"]["name"] = json!("shop-epoch-7");
+    failover["status"]["pods"] = json!({ "db-1:3306": "shop-1", "db-2:3306": "shop-2" });
+    let text = list(&[record(failover)], &[], &PodNames::default(), now(), false);
+    assert!(text.contains("\nshop-epoch-7 ") && text.contains("shop-1 (db-1:3306)   shop-2 (db-2:3306)"), "{text}");
+}
+
+#[test]
+fn first_start_has_no_old_primary_and_no_downtime() {
+    let text = list(&[record(first_start())], &[], &PodNames::default(), now(), false);
+    let row: Vec<_> = text.lines().nth(1).unwrap().split_whitespace().collect();
+    assert_eq!(row[2..6], ["FirstStart", "-", "db-2:3306", "-"], "{text}");
 }

@@ -152,5 +152,8 @@ async fn ack_of_a_cluster_annotates_its_unacknowledged_failovers() {
         json!({ "mysql.baton.dev/acknowledged-by": "ada", "mysql.baton.dev/acknowledged-comment": "new disk" })
     );
     ack::run(&mut session, &args).await.unwrap();
-    assert_eq!(screen.text(), "shop-7 acknowledged: DeadPrimary on db-1:3306\nshop has no unacknowledged failovers\n");
+    assert_eq!(
+        screen.text(),
+        "MysqlFailover shop-7 acknowledged: DeadPrimary on db-1:3306\nshop has no unacknowledged failovers\n"
+    );
 }

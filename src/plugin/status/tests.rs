@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::plugin::tests::{
-    after_failover, cluster, degraded, failing_over, healthy, now, paused, quarantined, record, session, succeeded,
-    switched_over, with,
+    after_failover, cluster, degraded, failing_over, first_start, healthy, now, paused, quarantined, record, session,
+    succeeded, switched_over, with,
 };
 
 fn shown(value: Value, records: &[Value]) -> String {
@@ -25,6 +25,24 @@ fn cluster_details_are_printed_with_advice() {
     insta::assert_snapshot!("after_failover", shown(after_failover(), &[succeeded(), switched_over()]));
     insta::assert_snapshot!("quarantined", shown(quarantined(), &[succeeded()]));
     insta::assert_snapshot!("paused", shown(paused(), &[]));
+}
+
+#[test]
+fn last_failover_names_its_pods_and_is_never_the_first_start() {
+    let mut failover = succeeded();
+    failover["status"]["pods"] = json!({ "db-1:3306": "shop-1" });
+    let text = shown(healthy(), &[failover]);
+    assert!(text.contains("Last failover: MysqlFailover shop-7") && text.contains("DeadPrimary on shop-1;"), "{text}");
+    assert_eq!(shown(healthy(), &[first_start()]), shown(healthy(), &[]));
+}
+
+#[test]
+fn settings_in_effect_are_printed() {
+    let mut value = healthy();
+    value["status"]["effective"] = json!({ "durabilityMode": "SemiSync", "detectionTier": "Fast",
+        "replicationSettings": "Enforce", "readOnlyPrimary": "Automatic", "rebuild": "Clone" });
+    let words = shown(value, &[]).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("SETTING IN EFFECT durability.mode SemiSync detection.tier Fast"), "{words}");
 }
 
 #[test]

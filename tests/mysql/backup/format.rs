@@ -25,6 +25,19 @@ async fn repository_of_format_1_is_restored_into_the_next_series() {
     assert_eq!(pod.sql("SELECT id FROM app.t ORDER BY id").await, "1 2 3 4 5 6");
 }
 
+/// `tests/released/0b8b100/repository/README.md` lists the rows at each point.
+#[tokio::test]
+async fn repository_of_a_release_is_restored_to_before_a_drop() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0b8b100/repository");
+    let identity = Some(Password(fs::read_to_string(format!("{folder}/key.txt")).unwrap()));
+    let location = Location::Directory(folder.into());
+    let pod = Pod::start(Series::Mysql84, 7, &Authority::new(), &config(&[]));
+    let target = Target::Before("eee3d305-0297-11f2-a8d8-fe72b72eec70:14".parse().unwrap());
+    restore(&pod, Settings { location, prefix: String::new(), credentials: None, identity }, target).await.unwrap();
+    assert_eq!(pod.sql("SELECT v FROM app.t ORDER BY id").await, "in the backup updated in the archive größe");
+    assert_eq!(pod.sql("SELECT id FROM app.orders").await, "7");
+}
+
 #[test]
 fn documented_commands_unpack_a_repository_without_baton() {
     let (folder, age) = (Folder::new().unwrap(), conda::program("age").unwrap().unwrap());

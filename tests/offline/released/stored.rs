@@ -3,17 +3,18 @@
 use std::{process::Command, time::Duration};
 
 use baton::{
-    api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover},
+    api,
     jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
         options::{Account, Tls, TlsMode},
     },
+    testing::process::run,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{path, read};
+use super::{RELEASES, items, path, read, read_lines};
 
 #[test]
 fn a_released_recording_replays_with_the_same_decision() {
@@ -43,35 +44,54 @@ fn assert_kept(path: &str, stored: &Value, read: &Value) {
     }
 }
 
+fn stored_objects(release: &str) -> Vec<Value> {
+    let list: Value = serde_saphyr::from_str(&read(release, "objects.yaml")).unwrap();
+    items(&list["items"]).iter().filter(|object| object["apiVersion"] == "mysql.baton.dev/v1alpha1").cloned().collect()
+}
+
 #[test]
 fn released_resources_are_read_whole() {
-    let list: Value = serde_saphyr::from_str(&read("objects.yaml")).unwrap();
-    let mut objects = list["items"].as_array().unwrap().clone();
-    objects.retain(|object| object["kind"] != "Lease");
-    objects.extend(read("more-objects.jsonl").lines().map(|line| serde_json::from_str::<Value>(line).unwrap()));
-    assert_eq!(objects.len(), 10);
+    let objects = [RELEASES.map(stored_objects).concat(), read_lines("6b150e1", "more-objects.jsonl")].concat();
+    assert_eq!(objects.len(), 27);
     for object in &objects {
         assert_eq!(crate::schema::broken(object, None), [""; 0], "{object}");
         let kind = object["kind"].as_str().unwrap();
         let read = match kind {
-            "MysqlCluster" => rewritten::<MysqlCluster>(object),
-            "MysqlFailover" => rewritten::<MysqlFailover>(object),
-            "MysqlFleet" => rewritten::<MysqlFleet>(object),
-            "MysqlOperation" => rewritten::<MysqlOperation>(object),
-            "MysqlRegistration" => rewritten::<MysqlRegistration>(object),
-            _ => rewritten::<MysqlSwitchover>(object),
+            "MysqlBackup" => rewritten::<api::MysqlBackup>(object),
+            "MysqlBackupSchedule" => rewritten::<api::MysqlBackupSchedule>(object),
+            "MysqlCluster" => rewritten::<api::MysqlCluster>(object),
+            "MysqlDatabase" => rewritten::<api::MysqlDatabase>(object),
+            "MysqlFailover" => rewritten::<api::MysqlFailover>(object),
+            "MysqlFleet" => rewritten::<api::MysqlFleet>(object),
+            "MysqlOperation" => rewritten::<api::MysqlOperation>(object),
+            "MysqlRegistration" => rewritten::<api::MysqlRegistration>(object),
+            "MysqlUser" => rewritten::<api::MysqlUser>(object),
+            _ => rewritten::<api::MysqlSwitchover>(object),
         };
         assert_kept(kind, object, &read);
     }
+}
+
+#[test]
+fn released_repository_is_listed_and_its_archive_is_decrypted() {
+    let (folder, key) = (path("0b8b100", "repository"), path("0b8b100", "repository/key.txt"));
+    let printed = |command| {
+        let (folder, key) = (folder.to_str().unwrap(), key.to_str().unwrap());
+        run(env!("CARGO_BIN_EXE_baton"), &["repository", command, "--url", folder, "--key-file", key]).unwrap()
+    };
+    let (list, drops) = (printed("list"), printed("find-drop"));
+    assert!(list.contains("2026-12-28T08:24:15Z to 2026-12-28T08:25:02Z"), "{list}");
+    assert!(list.contains("20261228T082402Z-90c9cdc5"), "{list}");
+    assert!(drops.starts_with("eee3d305-0297-11f2-a8d8-fe72b72eec70:14 "), "{drops}");
 }
 
 #[tokio::test]
 async fn a_released_export_is_verified_and_read_whole() {
     let folder = baton::testing::folder::Folder::new().unwrap();
     for name in ["errant.json", "errant.binlog"] {
-        std::fs::copy(path("export").join(name), folder.path().join(name)).unwrap();
+        std::fs::copy(path("6b150e1", "export").join(name), folder.path().join(name)).unwrap();
     }
-    let stored: Value = serde_json::from_str(&read("export/errant.json")).unwrap();
+    let stored: Value = serde_json::from_str(&read("6b150e1", "export/errant.json")).unwrap();
     let manifest: Manifest = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(serde_json::to_value(&manifest).unwrap(), stored);
     let order = ExportRequest {
@@ -88,6 +108,6 @@ async fn a_released_export_is_verified_and_read_whole() {
         deadline: Duration::ZERO,
     };
     assert_eq!(save(&order).await.unwrap(), manifest);
-    let file = std::fs::read(path("export/errant.binlog")).unwrap();
+    let file = std::fs::read(path("6b150e1", "export/errant.binlog")).unwrap();
     assert_eq!(binlog::file::select(&file, &order.extra).unwrap().1, order.extra);
 }

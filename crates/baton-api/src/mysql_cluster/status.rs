@@ -102,6 +102,15 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub semi_sync: Option<SemiSyncStatus>,
 
+    /// Values in effect for the settings whose defaults depend on spec.instances, whether or not the spec sets them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effective: Option<EffectiveSettings>,
+
+    /// Name of the MysqlFailover that made the first primary of a new cluster of instances writable. Nothing had
+    /// failed, so it is not shown as lastFailover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_start: Option<String>,
+
     /// Summary of the most recent failover or switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverSummary>,
@@ -119,6 +128,26 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// Values in effect for the settings whose defaults depend on spec.instances.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct EffectiveSettings {
+    /// Value of spec.durability.mode.
+    pub durability_mode: String,
+
+    /// Value of spec.detection.tier.
+    pub detection_tier: String,
+
+    /// Value of spec.detection.replicationSettings.
+    pub replication_settings: String,
+
+    /// Value of spec.failover.readOnlyPrimary.
+    pub read_only_primary: String,
+
+    /// Value of spec.failover.rebuild.
+    pub rebuild: String,
 }
 
 /// The primary's scheduled events and its replication channels from outside the cluster.

@@ -1,6 +1,8 @@
 //! Status of a `MysqlFailover`: the persisted form of `core::recovery::Recovery`. `k8s::records` converts between the
 //! two.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -69,6 +71,10 @@ pub struct MysqlFailoverStatus {
     /// server_uuid of each other server, if known. Identifies a pod that is recreated with a new IP address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub identities: Vec<IdentityStatus>,
+
+    /// Name of each server's pod during the failover, by address. The address may since have gone to another pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pods: BTreeMap<String, String>,
 
     /// GTID set of the old primary at its last successful probe before the failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -23,8 +23,8 @@ mod kind;
 pub mod machine;
 mod member;
 mod old_primary;
-mod own_transactions;
 mod overload;
+mod own_transactions;
 mod persist;
 mod promote;
 mod promoted_set;
@@ -178,7 +178,14 @@ pub struct Switchover {
 /// record is created at most once.
 #[must_use]
 pub fn record_name(cluster: &str, epoch: Epoch) -> String {
-    format!("{cluster}-{epoch}")
+    format!("{cluster}-epoch-{epoch}")
+}
+
+/// Returns the names under which the record for `epoch` may be stored: the current one, and that of earlier releases.
+#[doc(hidden)]
+#[must_use]
+pub fn stored_record_names(cluster: &str, epoch: Epoch) -> [String; 2] {
+    [record_name(cluster, epoch), format!("{cluster}-{epoch}")]
 }
 
 /// An observation that supports the decision to start the recovery.

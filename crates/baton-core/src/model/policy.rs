@@ -148,6 +148,9 @@ pub struct ServerFacts {
     /// Whether the server is a pod, whose address changes when it is recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pod: bool,
+    /// Name of the server's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_name: Option<String>,
     /// Set if Baton runs the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceRole>,

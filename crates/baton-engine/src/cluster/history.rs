@@ -14,7 +14,7 @@ use crate::{
 use baton_core::{
     failover::{
         cooldown::Past,
-        recovery::{Recovery, record_name},
+        recovery::{Recovery, stored_record_names},
     },
     model::{
         id::{Epoch, ServerAddr},
@@ -91,10 +91,11 @@ impl<W: ClusterPorts> Cluster<W> {
     /// record may impose a cooldown on the next failover, so this starts a read of all records, once per epoch.
     pub(super) fn read_if_epoch_unknown(&mut self, now: Mono) -> bool {
         let epoch = self.desired.epoch;
-        let name = record_name(&self.key.name, epoch);
+        let names = stored_record_names(&self.key.name, epoch);
         let newest = self.history.last.as_ref().is_some_and(|last| last.epoch >= epoch);
-        let known =
-            newest || self.reads.fetched_epoch >= epoch || self.history.past.iter().any(|past| past.name == name);
+        let known = newest
+            || self.reads.fetched_epoch >= epoch
+            || self.history.past.iter().any(|past| names.contains(&past.name));
         if !known {
             self.read_all_records(now, epoch);
         }
@@ -104,7 +105,7 @@ impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn read_all_records(&mut self, now: Mono, epoch: Epoch) {
         self.recovery.begin_claim(now);
         let (ports, executor) = (Arc::clone(&self.ports), self.executor.clone());
-        let name = record_name(&self.key.name, epoch);
+        let names = stored_record_names(&self.key.name, epoch);
         let read = async move {
             let read = match ports.history().await {
                 Ok(read) => read,
@@ -112,21 +113,26 @@ impl<W: ClusterPorts> Cluster<W> {
             };
             let listed = read.unfinished.is_some()
                 || read.last.as_ref().is_some_and(|last| last.epoch >= epoch)
-                || read.past.iter().any(|past| past.name == name);
+                || read.past.iter().any(|past| names.contains(&past.name));
             if listed {
                 return Completion::Read(epoch, Ok(Box::new((read, None))));
             }
-            // Leadership may have ended during the read. A former leader must not take a MysqlFailover record from the
-            // current one.
-            if ports.leader_until().is_none_or(|until| until <= ports.now()) {
-                return Completion::Read(
-                    epoch,
-                    Err(JournalError::Unavailable("this operator replica may no longer hold the Lease".to_owned())),
-                );
-            }
             // The list may be stale, so take over the MysqlFailover record by name. This fails if the record does not
             // exist.
-            let found = ports.claim(&name, &executor, None).await.ok();
+            let mut found = None;
+            for name in &names {
+                // Leadership may have ended during the last call. A former leader must not take a MysqlFailover record
+                // from the current one.
+                if ports.leader_until().is_none_or(|until| until <= ports.now()) {
+                    let reason = "this operator replica may no longer hold the Lease".to_owned();
+                    return Completion::Read(epoch, Err(JournalError::Unavailable(reason)));
+                }
+                let claimed = ports.claim(name, &executor, None).await;
+                if !matches!(claimed, Err(JournalError::Lost(_))) {
+                    found = claimed.ok();
+                    break;
+                }
+            }
             Completion::Read(epoch, Ok(Box::new((read, found))))
         };
         self.background.push(read.boxed());

@@ -88,10 +88,10 @@ impl Journal for Leader {
         Ok(())
     }
 
-    async fn claim(&self, _: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
+    async fn claim(&self, name: &str, _: &str, _: Option<&JobReservation>) -> Result<Recovery, JournalError> {
         self.note("claim");
         self.check_readable()?;
-        let unfinished = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
+        let unfinished = self.unseen.clone().filter(|unseen| unseen.record == name && !unseen.phase.finished());
         let unfinished = unfinished.or_else(|| self.stored.lock().unwrap().take());
         unfinished.ok_or_else(|| JournalError::Lost("the record was deleted".to_owned()))
     }
@@ -365,9 +365,9 @@ async fn failover_missed_by_the_watch_still_imposes_the_cooldown() {
 }
 
 /// Starts a leader whose predecessor died during a failover. Lists are stale and omit that failover's record.
-async fn after_unlisted(deposed_after_read: bool) -> (Harness, Arc<Leader>) {
+async fn after_unlisted(record: &str, deposed_after_read: bool) -> (Harness, Arc<Leader>) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("p"));
-    (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::failover::recovery::Phase::Fencing);
+    (unseen.record, unseen.phase) = (record.to_owned(), baton_core::failover::recovery::Phase::Fencing);
     let (mut task, leader) = leader_after(Some(unseen), deposed_after_read, policy(), History::default()).await;
     lose_primary(&mut task);
     run_for(&mut task, &leader, "read", 3000).await.expect("all records should be read");
@@ -376,16 +376,19 @@ async fn after_unlisted(deposed_after_read: bool) -> (Harness, Arc<Leader>) {
 
 #[tokio::test(start_paused = true)]
 async fn failover_missing_from_a_stale_list_is_resumed_and_not_restarted() {
-    let (mut task, leader) = after_unlisted(false).await;
-    run_for(&mut task, &leader, "claim", 1000).await.expect("the record should be fetched by name");
-    run_for(&mut task, &leader, "", 5000).await;
-    let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
-    assert_eq!(begins, 1);
+    // An earlier release gives the record the second name.
+    for record in ["shop-epoch-1", "shop-1"] {
+        let (mut task, leader) = after_unlisted(record, false).await;
+        run_for(&mut task, &leader, "claim", 1000).await.expect("the record should be fetched by name");
+        run_for(&mut task, &leader, "", 5000).await;
+        let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
+        assert_eq!(begins, 1, "{record}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_record_is_taken_over_if_leadership_ends_during_the_read() {
-    let (mut task, leader) = after_unlisted(true).await;
+    let (mut task, leader) = after_unlisted("shop-epoch-1", true).await;
     assert_eq!(run_for(&mut task, &leader, "claim", 3000).await, None);
 }
 

@@ -195,7 +195,7 @@ fn stale_summary_does_not_replace_a_newer_last_failover() {
     let summary = |record: &str, second| FailoverSummary {
         record: record.to_owned(),
         time: Time(at(second)),
-        phase: "Pending".to_owned(),
+        phase: "Fencing".to_owned(),
         from: None,
         to: None,
     };

@@ -189,7 +189,7 @@ async fn cluster_ports(shared: &Shared) -> Arc<ClusterPorts> {
         view: watch::channel(None).1,
     });
     let servers = Arc::new(MysqlServers::new(options, Arc::new(|| Mono(1))));
-    ports(shared, &key, &desired.uid, servers, watch::channel(None).1, hooks)
+    ports(shared, &key, &desired, servers, watch::channel(None).1, hooks).0
 }
 
 /// A server that is cloned from the primary has no replication channel, and so no replication account of its own.

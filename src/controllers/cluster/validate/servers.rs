@@ -33,6 +33,7 @@ pub fn servers(
             labels: server.labels.clone(),
             promotion: server.promotion.map(promotion_rule),
             pod: false,
+            pod_name: None,
             instance: None,
         };
         if servers.insert(addr.clone(), facts).is_some() {

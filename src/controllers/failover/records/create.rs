@@ -4,13 +4,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{ResourceExt, api::Resource};
 
 use super::{
-    Records, params,
+    Records, first_start, params,
     stored::StoredCluster,
     translate::{cause_of, role_of},
     unavailable,
 };
 use crate::{
-    api::{FINALIZER_RECOVERY, LABEL_CLUSTER, MysqlFailover, MysqlFailoverSpec, mysql_failover::LostRole},
+    api::{
+        FINALIZER_RECOVERY, LABEL_CLUSTER, LABEL_FIRST_START, MysqlFailover, MysqlFailoverSpec,
+        mysql_failover::LostRole,
+    },
     core::{failover::recovery::Recovery, model::id::ClusterKey},
     engine::ports::JournalError,
     k8s::{apply::owned_by, deadline::within},
@@ -75,5 +78,8 @@ fn new_record(key: &ClusterKey, cluster: &StoredCluster, name: &str, recovery: &
         owner_references: cluster.meta().uid.as_deref().map(|uid| vec![owned_by(key, uid)]),
         ..ObjectMeta::default()
     };
+    if first_start::applies(cluster, recovery) {
+        record.labels_mut().insert(LABEL_FIRST_START.to_owned(), true.to_string());
+    }
     record
 }

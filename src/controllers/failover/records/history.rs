@@ -129,13 +129,15 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
 }
 
 /// Summarizes the newest recovery of the primary of `cluster`, for the cluster's status. With `switched`, only
-/// switchovers are considered.
+/// switchovers are considered. The first start of a cluster never is.
 #[must_use]
 pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Option<FailoverSummary> {
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && phase(record).is_some();
     let own = records.iter().filter(|record| record.spec.cluster_name == cluster).filter(of_primary);
     let own = own.filter(|record| !switched || kind(record) == RecoveryKind::Switchover);
-    let newest = own.max_by_key(|record| epoch(record))?;
+    // Of two records for one epoch, the one that lost the epoch gets no further than `Pending` or `Refused`.
+    let won = |record: &MysqlFailover| !matches!(phase(record), Some(Phase::Pending | Phase::Refused));
+    let newest = own.filter(|record| !record.is_first_start()).max_by_key(|record| (epoch(record), won(record)))?;
     let status = newest.status.as_ref()?;
     Some(FailoverSummary {
         record: newest.name_any(),

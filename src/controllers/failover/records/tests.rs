@@ -2,7 +2,9 @@
 
 mod executor;
 mod finalizer;
+mod first_start;
 mod members;
+mod names;
 mod rebuilds;
 mod relocations;
 mod requests;

@@ -1,7 +1,7 @@
 //! Converts between the core's [`Recovery`] and the stored [`MysqlFailoverStatus`]. A recovery survives the round trip
 //! without loss.
 
-use std::num::TryFromIntError;
+use std::{collections::BTreeMap, num::TryFromIntError};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -99,7 +99,7 @@ pub fn read_role(role: LostRole) -> FailedRole {
 }
 
 /// Converts a recovery to the status of its `MysqlFailover`. The caller fills in the conditions, the executor lease,
-/// the observed generation and a missing start time.
+/// the pod names, the observed generation and a missing start time.
 #[must_use]
 pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
     MysqlFailoverStatus {
@@ -119,6 +119,7 @@ pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
         old_primary: Some(recovery.old_primary.to_string()),
         old_primary_uuid: recovery.old_primary_uuid.clone(),
         identities: recovery.server_uuids.iter().map(identity_of).collect(),
+        pods: BTreeMap::new(),
         old_primary_set: recovery.old_primary_set.as_ref().map(ToString::to_string),
         old_primary_dead: recovery.old_primary_dead,
         new_primary: recovery.new_primary.as_ref().map(ToString::to_string),
