@@ -242,9 +242,7 @@ impl World {
         let (sent, rows) = (self.sent_to(key), self.epoch_rows());
         let server = self.servers.get_mut(key).unwrap();
         let index = server.index;
-        if server.dies_after == Some(0) {
-            server.alive = false;
-        }
+        server.alive &= server.dies_after != Some(0);
         server.dies_after = server.dies_after.map(|left| left.saturating_sub(1));
         if !server.alive || server.cut {
             return Err(ActionError::Contact { server: key.clone(), failure: self.probe_failure(&self.servers[key]) });

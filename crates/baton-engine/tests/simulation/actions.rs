@@ -261,13 +261,7 @@ impl RunningAction<'_> {
                 self.forget_drained_source(old_primary.as_ref()).await?;
             }
             Action::Unfence => return self.unfence().await,
-            Action::ForgetSource => {
-                let seen = self.probe().await?;
-                self.stop_drained(&seen).await?;
-                if !seen.channels.is_empty() {
-                    self.execute(Statement::ForgetSource).await?;
-                }
-            }
+            Action::ForgetSource => self.forget_source().await?,
             Action::Repoint { source, semi_sync } => self.repoint(source, *semi_sync, None).await?,
             Action::Join { source, has } => self.repoint(source, Some(true), Some(has)).await?,
             Action::StartSourceTest { source } => self.temporary(Temporary::StartTest(source.clone())).await?,
@@ -290,6 +284,12 @@ impl RunningAction<'_> {
             | Action::DelayReplication { .. } => unreachable!("the simulation never requests this action"),
         }
         self.probe().await
+    }
+
+    async fn forget_source(&mut self) -> Result<(), Failed> {
+        let seen = self.probe().await?;
+        self.stop_drained(&seen).await?;
+        if seen.channels.is_empty() { Ok(()) } else { self.execute(Statement::ForgetSource).await }
     }
 
     async fn temporary(&mut self, change: Temporary) -> Result<(), Failed> {

@@ -129,7 +129,7 @@ pub enum When {
     Opening(u64),
     /// This many milliseconds after the first rebuild is persisted as running.
     Rebuild(u64),
-    /// Right after the first epoch row is written to a binary log.
+    /// Right after the first epoch row is written to the binary log of a chosen server.
     EpochWritten,
 }
 
@@ -175,7 +175,8 @@ impl State {
         self.faults.statements += 1;
         let number = self.faults.statements;
         let opened = std::mem::replace(&mut self.faults.openings, self.fleet.openings) < self.fleet.openings;
-        let written = !self.fleet.epochs.is_empty();
+        let chosen = self.api.unfinished().is_some_and(|record| record.new_primary.is_some());
+        let written = chosen && !self.fleet.epochs.is_empty();
         let first_epoch = written && !std::mem::replace(&mut self.faults.epoch_written, written);
         let due = |fault: &Fault| match fault.when {
             When::At(_) | When::Rebuild(_) => false,

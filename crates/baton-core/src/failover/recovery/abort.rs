@@ -7,7 +7,7 @@
 use super::{
     Phase, Recovery, StepRecord,
     machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
-    member::FAILURES_MAX,
+    member::{FAILURES_MAX, Member},
     own_transactions::LateRollback,
     promote::source_side_off,
     select::replaced_choice_step,
@@ -22,6 +22,9 @@ use crate::{
     },
     rules::{Rule, holds},
 };
+
+/// Time for which a rollback repeats the steps on an overloaded replica, in milliseconds.
+const RESTORE_MS: u64 = 30_000;
 
 impl Machine {
     /// Aborts the recovery for `reason`, with `phase` as the final phase of the `MysqlFailover` record.
@@ -104,8 +107,7 @@ impl Machine {
 
     /// Starts the next rollback action on each idle replica whose receivers this recovery may have stopped.
     pub(super) fn restore_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        let needs_restore =
-            self.members.iter().filter(|(_, member)| member.changes.needs_restore && member.failures < FAILURES_MAX);
+        let needs_restore = self.members.iter().filter(|(_, member)| self.is_restorable(member, gate));
         let needs_restore: Vec<_> = needs_restore.map(|(addr, _)| addr.clone()).collect();
         for addr in &needs_restore {
             let way = if self.record.cause.reopens() {
@@ -118,6 +120,13 @@ impl Machine {
                 None => self.members.get_mut(addr).into_iter().for_each(|member| member.changes.needs_restore = false),
             }
         }
+    }
+
+    /// Checks whether a replica has yet to be restored, and is worth another attempt. An overloaded one gets many, unless
+    /// the old primary is down: the open record would then delay the next failover.
+    fn is_restorable(&self, member: &Member, gate: Gate) -> bool {
+        let patient = gate.now.since_ms(self.clock.stage_since) < RESTORE_MS && !self.old.down;
+        member.changes.needs_restore && (member.failures < FAILURES_MAX || member.is_overloaded() && patient)
     }
 
     /// Checks whether a server replicates from another replica of the old primary, which means that it was repointed to
@@ -230,10 +239,7 @@ impl Machine {
 
     pub(super) fn advance_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
         self.route_back(gate, effects);
-        let needs_restore = self.members.iter().filter(|(_, member)| {
-            member.changes.needs_restore && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores)
-        });
-        let done = needs_restore.count() == 0;
+        let done = !self.members.values().any(|member| self.is_restorable(member, gate) && holds(Rule::GiveUpRestores));
         if gate.now >= self.clock.retry_at && holds(Rule::GiveUpRestores) {
             self.clock.retry_at = gate.now.plus_ms(RETRY_MS);
             self.restore_replicas(gate, effects);

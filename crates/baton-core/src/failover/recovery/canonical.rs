@@ -110,7 +110,7 @@ impl Member {
         self.failures = self.failures.min(FAILURES_MAX);
         // The first only delays the rejection of a server, and the second matters only in a switchover.
         (self.responded, self.changes.unfence_sent) = (false, false);
-        self.error.iter_mut().for_each(|error| error.message.clear());
+        self.error.iter_mut().for_each(|error| (error.message, error.transient) = (String::new(), false));
         self.probe.iter_mut().for_each(|probe| probe.forget(now, promoting));
     }
 }

@@ -117,7 +117,9 @@ impl Machine {
             Err(error) => {
                 let (server_down, server_full) =
                     (error.found_no_process(), error.contact() == Some(FailureKind::Saturated));
-                member.error = Some(LastError { message: error.to_string(), server_down, server_full });
+                let transient = error.is_transient(action);
+                member.error = Some(LastError { message: error.to_string(), server_down, server_full, transient });
+                member.responded |= error.contact().is_none_or(FailureKind::alive);
                 member.link.exemption.abandon_check();
                 member.failures = member.failures.saturating_add(1);
             }

@@ -41,7 +41,7 @@ pub(super) struct Member {
     pub(super) last_chance: bool,
     /// The server's promotion was rejected for a cause that may pass, such as a timeout. It gets further chances.
     pub(super) retriable: bool,
-    /// A periodic probe has succeeded since the last action was sent to the server.
+    /// The server has responded since the last action was sent to it: to a periodic probe, or with an error.
     pub(super) responded: bool,
     /// Error with which the receiver fails to connect to the server that is being made writable.
     pub(super) connect_error: Option<ThreadError>,
@@ -129,6 +129,8 @@ pub(super) struct LastError {
     pub(super) server_down: bool,
     /// The server has no free connection.
     pub(super) server_full: bool,
+    /// Load or timing can explain the error.
+    pub(super) transient: bool,
 }
 
 impl Member {
@@ -218,6 +220,11 @@ impl Member {
         self.error.as_ref().map(|error| error.message.clone())
     }
 
+    /// Checks whether the last action failed although the server is alive, for a cause that may pass.
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.responded && self.error.as_ref().is_some_and(|error| error.transient)
+    }
+
     /// Records the changes that `action` may make, before it is sent.
     pub(super) fn note_sent(&mut self, action: &Action) {
         self.responded = false;
@@ -256,7 +263,7 @@ impl Member {
                 if !self.link.stopped {
                     let message =
                         "another client restarted the receiver thread after STOP REPLICA IO_THREAD".to_owned();
-                    self.error = Some(LastError { message, server_down: false, server_full: false });
+                    self.error = Some(LastError { message, server_down: false, server_full: false, transient: false });
                 }
             }
             Action::StartReceiver => (self.link.stopped, self.changes.needs_restore) = (false, false),

@@ -14,7 +14,7 @@ use crate::{
         action::{Action, ActionError},
         durability::source_side_on,
         id::ServerAddr,
-        observation::{Channel, FailureKind, Observation},
+        observation::{Channel, Observation},
         time::Mono,
     },
     rules::{Rule, holds},
@@ -316,14 +316,13 @@ impl Machine {
         self.ack_wait.note_error(error);
         let Some(member) = self.members.get(&new_primary) else { return };
         let transient = error.is_transient(action);
-        let alive = member.responded || error.contact().is_none_or(FailureKind::alive);
         let patient = gate.now.since_ms(self.clock.progress_at) < PATIENCE_MS;
         // A failed epoch write usually lacks semi-sync replicas, and an unanswered `Unfence` may have been applied.
         // Neither justifies making another server writable.
         let keep = match action {
             Action::Unfence => true,
             Action::WriteEpoch { .. } => patient,
-            _ => member.failures < FAILURES_MAX || transient && alive && patient,
+            _ => member.failures < FAILURES_MAX || member.is_overloaded() && patient,
         };
         if matches!(action, Action::WriteEpoch { .. }) {
             // Retry the replicas that were skipped while unreachable: the epoch write may be waiting for an ACK from
