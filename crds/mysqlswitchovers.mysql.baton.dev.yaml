@@ -60,6 +60,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               deadline:
                 description: |-
                   Time until which failed checks are retried, in RFC 3339 format. After it, the switchover is refused. Default:
@@ -101,6 +106,11 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
             required:
             - clusterName
             type: object

@@ -110,6 +110,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               keep:
                 default: false
                 description: "If true, retention never deletes this backup. Default: false."
@@ -323,6 +328,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               schedule:
                 description: |-
                   Cron expression with five fields, as for a CronJob, for example "0 2 * * *"; or @hourly, @daily, @weekly or
@@ -558,24 +568,41 @@ spec:
                         minLength: 3
                         pattern: ^[a-z0-9]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of the storage account, not its URL: lower-case letters and digits"
+                          rule: self.matches('^[a-z0-9]+$')
                       container:
                         description: Name of an existing container.
                         maxLength: 63
                         minLength: 3
                         pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of the container, in lower case, such as backups; put a path
+                            into prefix
+                          rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - account
                     - container
@@ -593,6 +620,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - secretName
                     type: object
@@ -603,20 +635,33 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 222
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or gs://backups;
+                            put a path into prefix
+                          rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -628,17 +673,29 @@ spec:
                     minLength: 1
                     pattern: ^\S+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an image without spaces, such as mysql:8.4
+                      rule: self.matches('^\\S+$')
                   maxRate:
                     description: "Bytes per second that a backup reads from its server, for example 50Mi; at least 1Mi. Default: no limit."
-                    pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    pattern: >-
+                      a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                      space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                     x-kubernetes-int-or-string: true
                   resources:
                     description: "CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory."
                     properties:
                       limits:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                           follows the memory limit, or else the memory request.
@@ -646,9 +703,16 @@ spec:
                         type: object
                       requests:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
-                        description: "Requests by resource name, for example cpu: 2."
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: "Requests by resource name, for example cpu: 0.5."
                         maxProperties: 16
                         type: object
                     type: object
@@ -683,27 +747,44 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 63
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or s3://backups;
+                            put a path into prefix
+                          rule: self.matches('^(s3://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       endpoint:
                         description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                         maxLength: 300
                         minLength: 1
-                        pattern: >-
-                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with https:// or http:// and has no path, such as
+                            https://minio:9000
+                          rule: >-
+                            self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                       prefix:
                         description: "Prefix of the object keys, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       region:
                         description: "Region of the bucket. Default: us-east-1."
                         maxLength: 63
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
@@ -712,6 +793,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -728,7 +814,9 @@ spec:
                         description: |-
                           Size, which must exceed the data by the redo log and 500Mi. Default: the largest size of the instances' volumes.
                           Without instances, the default is an emptyDir on the node's disk.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                     type: object
                   serviceAccountName:
@@ -739,6 +827,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   volume:
                     description: >-
                       PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
@@ -752,12 +845,21 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       prefix:
                         description: "Directory on the volume, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                     required:
                     - claimName
                     type: object
@@ -1042,9 +1144,9 @@ spec:
                             minLength: 3
                             type: string
                             x-kubernetes-validations:
-                            - message: "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots"
+                            - message: "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots; put a path into prefix"
                               rule: >-
-                                self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                                self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')
                           endpoint:
                             description: |-
                               URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
@@ -1055,7 +1157,7 @@ spec:
                             x-kubernetes-validations:
                             - message: export.s3.endpoint must be a URL like https://host:port, without a path
                               rule: >-
-                                self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?$')
+                                self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                           prefix:
                             description: "Prefix of the object keys, for example mysql/shop. Default: none."
                             maxLength: 512
@@ -1065,7 +1167,7 @@ spec:
                             - message: >-
                                 export.s3.prefix must be path segments of letters, digits and _ . = -,
                                 separated by /
-                              rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                           region:
                             default: us-east-1
                             description: "Region of the bucket. Default: us-east-1."
@@ -1309,6 +1411,9 @@ spec:
                           description: "HTTP method: GET, POST (default), PUT, PATCH or DELETE."
                           pattern: ^(GET|POST|PUT|PATCH|DELETE)$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be GET, POST, PUT, PATCH or DELETE, in upper case
+                            rule: self in ['GET', 'POST', 'PUT', 'PATCH', 'DELETE']
                         secretName:
                           description: |-
                             Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
@@ -1324,6 +1429,9 @@ spec:
                           minLength: 1
                           pattern: ^https?://
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a URL that starts with https:// or http://
+                            rule: self.matches('^https?://')
                       required:
                       - url
                       type: object
@@ -1518,6 +1626,11 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of lower-case letters, digits and dashes, with a letter or digit
+                          at each end
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                     "on":
                       description: |-
                         Alias of events. Prefer events: this key needs quotes in YAML ("on"), because kubectl and Helm read an unquoted
@@ -1629,8 +1742,14 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   config:
                     additionalProperties:
+                      nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     description: |-
                       MySQL options as in the mysqld section of my.cnf, for example max_connections: 500. Baton validates a change,
@@ -1659,6 +1778,9 @@ spec:
                     minLength: 1
                     pattern: ^\S+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an image without spaces, such as mysql:8.4
+                      rule: self.matches('^\\S+$')
                   podTemplateName:
                     description: |-
                       Name of a PodTemplate in this namespace that the pods are based on, for scheduling, sidecars, labels and image
@@ -1667,6 +1789,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   replaceAfter:
                     default: 30m
                     description: |-
@@ -1691,8 +1818,15 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                           follows the memory limit, or else the memory request.
@@ -1700,9 +1834,16 @@ spec:
                         type: object
                       requests:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
-                        description: "Requests by resource name, for example cpu: 2."
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: "Requests by resource name, for example cpu: 0.5."
                         maxProperties: 16
                         type: object
                     type: object
@@ -1722,13 +1863,17 @@ spec:
                         description: |-
                           Size up to which Baton expands a volume automatically, by a quarter whenever it is 80 % full. Default: no
                           automatic expansion.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                       size:
                         description: |-
                           Size of each volume, for example 20Gi; at least 512Mi. A larger size expands the volumes. If the StorageClass
                           cannot do that, or the size is smaller, Baton replaces the servers one at a time.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                       whenDeleted:
                         default: Retain
@@ -2082,24 +2227,41 @@ spec:
                         minLength: 3
                         pattern: ^[a-z0-9]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of the storage account, not its URL: lower-case letters and digits"
+                          rule: self.matches('^[a-z0-9]+$')
                       container:
                         description: Name of an existing container.
                         maxLength: 63
                         minLength: 3
                         pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of the container, in lower case, such as backups; put a path
+                            into prefix
+                          rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - account
                     - container
@@ -2117,6 +2279,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - secretName
                     type: object
@@ -2127,20 +2294,33 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 222
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or gs://backups;
+                            put a path into prefix
+                          rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -2152,6 +2332,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   s3:
                     description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
                     properties:
@@ -2159,27 +2344,44 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 63
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or s3://backups;
+                            put a path into prefix
+                          rule: self.matches('^(s3://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       endpoint:
                         description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                         maxLength: 300
                         minLength: 1
-                        pattern: >-
-                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with https:// or http:// and has no path, such as
+                            https://minio:9000
+                          rule: >-
+                            self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                       prefix:
                         description: "Prefix of the object keys, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       region:
                         description: "Region of the bucket. Default: us-east-1."
                         maxLength: 63
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
@@ -2188,6 +2390,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -2199,6 +2406,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   to:
                     description: "The moment to restore. Default: the end of the archive."
                     properties:
@@ -2214,6 +2426,10 @@ spec:
                         maxLength: 100
                         pattern: ^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be one GTID, not a range, such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:23
+                          rule: >-
+                            self.matches('^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$')
                       time:
                         description: >-
                           Time in RFC 3339 format, for example 2027-01-05T09:30:00Z. The restore ends
@@ -2238,12 +2454,21 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       prefix:
                         description: "Directory on the volume, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                     required:
                     - claimName
                     type: object
@@ -2272,6 +2497,9 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_-]+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be the name of one datacenter: letters, digits, underscores and dashes"
+                            rule: self.matches('^[A-Za-z0-9_-]+$')
                         maxItems: 16
                         type: array
                       key:
@@ -2281,6 +2509,11 @@ spec:
                         maxLength: 256
                         pattern: ^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . -, with no slash at either
+                            end, such as mysql/master/shop
+                          rule: self.matches('^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$')
                       secretName:
                         description: >-
                           Name of a Secret in this namespace with the key token (an ACL token), ca.crt
@@ -2293,6 +2526,11 @@ spec:
                         maxLength: 512
                         pattern: ^https?://[A-Za-z0-9.:\[\]_-]+/?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL with https:// or http:// and without a path, such as
+                            http://consul:8500
+                          rule: self.matches('^https?://[A-Za-z0-9.:\\[\\]_-]+/?$')
                     required:
                     - url
                     type: object
@@ -2368,6 +2606,9 @@ spec:
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                   proxies:
                     description: HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
                     items:
@@ -2391,6 +2632,9 @@ spec:
                               minLength: 3
                               pattern: ^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be BACKEND/SERVER as in the HAProxy configuration, such as mysql/primary
+                                rule: self.matches('^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$')
                           required:
                           - address
                           type: object
@@ -2400,6 +2644,11 @@ spec:
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must consist of lower-case letters, digits and dashes, with a letter or digit
+                              at each end
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         proxysql:
                           description: ProxySQL to update through its admin interface. Experimental.
                           properties:
@@ -2455,6 +2704,9 @@ spec:
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                 type: object
                 x-kubernetes-validations:
                 - message: primaryService and replicaService must differ
@@ -2807,6 +3059,33 @@ spec:
                   DNS name that applications use to reach the primary, from spec.domain or
                   spec.queries.domain.
                 type: string
+              effective:
+                description: >-
+                  Values in effect for the settings whose defaults depend on spec.instances,
+                  whether or not the spec sets them.
+                properties:
+                  detectionTier:
+                    description: Value of spec.detection.tier.
+                    type: string
+                  durabilityMode:
+                    description: Value of spec.durability.mode.
+                    type: string
+                  readOnlyPrimary:
+                    description: Value of spec.failover.readOnlyPrimary.
+                    type: string
+                  rebuild:
+                    description: Value of spec.failover.rebuild.
+                    type: string
+                  replicationSettings:
+                    description: Value of spec.detection.replicationSettings.
+                    type: string
+                required:
+                - detectionTier
+                - durabilityMode
+                - readOnlyPrimary
+                - rebuild
+                - replicationSettings
+                type: object
               epoch:
                 description: |-
                   Counter that increases with every failover and switchover. A server promoted in a higher epoch supersedes all
@@ -2820,6 +3099,11 @@ spec:
                   is updated when it has doubled or halved, and is absent if no server would be promoted.
                 format: int64
                 type: integer
+              firstStart:
+                description: |-
+                  Name of the MysqlFailover that made the first primary of a new cluster of instances writable. Nothing had
+                  failed, so it is not shown as lastFailover.
+                type: string
               instances:
                 description: The servers that Baton runs (spec.instances).
                 items:
@@ -3240,8 +3524,15 @@ spec:
                           properties:
                             limits:
                               additionalProperties:
-                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                                x-kubernetes-int-or-string: true
+                                not:
+                                  maxLength: 0
+                                  maximum: 0.0
+                                  minLength: 1
+                                  minimum: 1.0
+                                pattern: >-
+                                  a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                                  space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-preserve-unknown-fields: true
                               description: |-
                                 Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                                 follows the memory limit, or else the memory request.
@@ -3249,9 +3540,16 @@ spec:
                               type: object
                             requests:
                               additionalProperties:
-                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                                x-kubernetes-int-or-string: true
-                              description: "Requests by resource name, for example cpu: 2."
+                                not:
+                                  maxLength: 0
+                                  maximum: 0.0
+                                  minLength: 1
+                                  minimum: 1.0
+                                pattern: >-
+                                  a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                                  space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-preserve-unknown-fields: true
+                              description: "Requests by resource name, for example cpu: 0.5."
                               maxProperties: 16
                               type: object
                           type: object
@@ -3448,18 +3746,29 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_]+$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be MySQL's name alone, such as utf8mb4 or utf8mb4_bin: letters, digits and underscores"
+                  rule: self.matches('^[A-Za-z0-9_]+$')
               clusterName:
                 description: Name of the MysqlCluster in this namespace. Immutable.
                 maxLength: 52
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               collation:
                 description: "Default collation of new tables, for example utf8mb4_bin. Default: that of the character set."
                 maxLength: 64
                 minLength: 1
                 pattern: ^[A-Za-z0-9_]+$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be MySQL's name alone, such as utf8mb4 or utf8mb4_bin: letters, digits and underscores"
+                  rule: self.matches('^[A-Za-z0-9_]+$')
               name:
                 description: "Name of the database. Immutable. Default: metadata.name."
                 maxLength: 64
@@ -3641,6 +3950,11 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
               cause:
                 description: >-
                   Cause of the failover. To force a failover, set analysis to Forced and give a
@@ -3654,6 +3968,9 @@ spec:
                     minLength: 1
                     pattern: ^[A-Z][A-Za-z]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be Forced, or the code of an analysis such as DeadPrimary
+                      rule: self.matches('^[A-Z][A-Za-z]*$')
                   reason:
                     description: Reason for the failover. Free text, required in a forced failover.
                     maxLength: 256
@@ -3666,6 +3983,11 @@ spec:
                     minLength: 3
                     pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be an address with a port, as in the cluster's status.servers, such as
+                        db-1:3306 or [2001:db8::1]:3306
+                      rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                 required:
                 - analysis
                 type: object
@@ -3680,6 +4002,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               goneServers:
                 description: |-
                   Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never
@@ -3690,6 +4017,11 @@ spec:
                   minLength: 3
                   pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                   type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be an address with a port, as in the cluster's status.servers, such as
+                      db-1:3306 or [2001:db8::1]:3306
+                    rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                 maxItems: 64
                 type: array
               role:
@@ -4042,6 +4374,13 @@ spec:
                 - Failed
                 - Refused
                 type: string
+              pods:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Name of each server's pod during the failover, by address. The address may
+                  since have gone to another pod.
+                type: object
               promotedSet:
                 description: GTID set of the new primary at its promotion.
                 type: string
@@ -4268,6 +4607,9 @@ spec:
                         maxLength: 256
                         pattern: ^(/[^/]*)+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a JSON pointer, which has a slash before each key, such as /data/servers
+                          rule: self.matches('^(/[^/]*)+$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
@@ -4286,6 +4628,9 @@ spec:
                         minLength: 1
                         pattern: ^https?://
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a URL that starts with https:// or http://
+                          rule: self.matches('^https?://')
                     required:
                     - url
                     type: object
@@ -4551,12 +4896,20 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9._-]+\.[0-9]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be the name of a binary log without its directory, such as binlog.000042
+                  rule: self.matches('^[A-Za-z0-9._-]+\\.[0-9]+$')
               clusterName:
                 description: Name of the MysqlCluster in this namespace.
                 maxLength: 52
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               delay:
                 description: >-
                   Replication delay for DelayReplication, for example 1h. Rounded up to whole
@@ -4583,12 +4936,22 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
               source:
                 description: "New replication source for Relocate and RelocateReplicas, as host:port. Default: the primary."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
             required:
             - action
             - clusterName
@@ -4780,6 +5143,9 @@ spec:
                 minLength: 1
                 pattern: ^[^/\s]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must not contain slashes or spaces
+                  rule: self.matches('^[^/\\s]+$')
               candidates:
                 description: |-
                   Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
@@ -4802,6 +5168,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     until:
                       description: Expiry time, in RFC 3339 format.
                       format: date-time
@@ -4881,6 +5252,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     since:
                       description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
@@ -4924,6 +5300,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     since:
                       description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
@@ -4991,12 +5372,20 @@ spec:
                       minLength: 1
                       pattern: ^[^~=,\s][^=,]*$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not contain = or commas, or start with ~ or a space
+                        rule: self.matches('^[^~=,\\s][^=,]*$')
                     server:
                       description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     value:
                       default: ""
                       description: Value of the tag. May be empty.
@@ -5082,6 +5471,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               deadline:
                 description: |-
                   Time until which failed checks are retried, in RFC 3339 format. After it, the switchover is refused. Default:
@@ -5123,6 +5517,11 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
             required:
             - clusterName
             type: object
@@ -5365,6 +5764,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               grants:
                 description: All privileges of the account. Baton revokes any others.
                 items:
@@ -5408,6 +5812,9 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_.%:/-]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be one host or pattern without quotes, such as %, 10.0.% or 10.0.0.0/16
+                  rule: self.matches('^[A-Za-z0-9_.%:/-]+$')
               keepOldPassword:
                 description: |-
                   Time for which the previous password still works after a change, for example 1h. Needs MySQL 8.0.14 or later.
@@ -5431,6 +5838,9 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9_.@$+-]*$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be a user name without quotes: letters, digits, underscores and, after the first character, . @ $ + -"
+                  rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.@$+-]*$')
               requireTls:
                 description: |-
                   If true, the account can log in only over TLS (REQUIRE SSL). If false, Baton removes any such requirement.
@@ -5445,6 +5855,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               whenDeleted:
                 description: Handling of the data when its resource is deleted.
                 enum:
@@ -6160,6 +6575,7 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        variables.hooks.map(h, h.?podTemplateName.orValue('')).map(name, name != null, 'podtemplates/' + name) +
         variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
         variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +

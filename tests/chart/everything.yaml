@@ -252,6 +252,25 @@ rules:
     resources: [mysqldatabases, mysqlusers]
     verbs: [create, update, patch, delete, deletecollection]
 ---
+# The built-in roles do not cover PodTemplates. A separate role, because a user who edits the PodTemplate of instances or of a
+# hook can run any pod. The built-in roles edit and admin can do that anyway.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: baton-pod-templates
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [""]
+    resources: [podtemplates]
+    verbs: [get, list, watch, create, update, patch, delete, deletecollection]
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1252,6 +1271,7 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        variables.hooks.map(h, h.?podTemplateName.orValue('')).map(name, name != null, 'podtemplates/' + name) +
         variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
         variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
         variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +

@@ -47,6 +47,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               keep:
                 default: false
                 description: "If true, retention never deletes this backup. Default: false."

@@ -51,18 +51,29 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_]+$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be MySQL's name alone, such as utf8mb4 or utf8mb4_bin: letters, digits and underscores"
+                  rule: self.matches('^[A-Za-z0-9_]+$')
               clusterName:
                 description: Name of the MysqlCluster in this namespace. Immutable.
                 maxLength: 52
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               collation:
                 description: "Default collation of new tables, for example utf8mb4_bin. Default: that of the character set."
                 maxLength: 64
                 minLength: 1
                 pattern: ^[A-Za-z0-9_]+$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be MySQL's name alone, such as utf8mb4 or utf8mb4_bin: letters, digits and underscores"
+                  rule: self.matches('^[A-Za-z0-9_]+$')
               name:
                 description: "Name of the database. Immutable. Default: metadata.name."
                 maxLength: 64

@@ -71,6 +71,11 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
               cause:
                 description: >-
                   Cause of the failover. To force a failover, set analysis to Forced and give a
@@ -84,6 +89,9 @@ spec:
                     minLength: 1
                     pattern: ^[A-Z][A-Za-z]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be Forced, or the code of an analysis such as DeadPrimary
+                      rule: self.matches('^[A-Z][A-Za-z]*$')
                   reason:
                     description: Reason for the failover. Free text, required in a forced failover.
                     maxLength: 256
@@ -96,6 +104,11 @@ spec:
                     minLength: 3
                     pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be an address with a port, as in the cluster's status.servers, such as
+                        db-1:3306 or [2001:db8::1]:3306
+                      rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                 required:
                 - analysis
                 type: object
@@ -110,6 +123,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               goneServers:
                 description: |-
                   Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never
@@ -120,6 +138,11 @@ spec:
                   minLength: 3
                   pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                   type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be an address with a port, as in the cluster's status.servers, such as
+                      db-1:3306 or [2001:db8::1]:3306
+                    rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                 maxItems: 64
                 type: array
               role:
@@ -472,6 +495,13 @@ spec:
                 - Failed
                 - Refused
                 type: string
+              pods:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Name of each server's pod during the failover, by address. The address may
+                  since have gone to another pod.
+                type: object
               promotedSet:
                 description: GTID set of the new primary at its promotion.
                 type: string

@@ -103,6 +103,9 @@ spec:
                         maxLength: 256
                         pattern: ^(/[^/]*)+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a JSON pointer, which has a slash before each key, such as /data/servers
+                          rule: self.matches('^(/[^/]*)+$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
@@ -121,6 +124,9 @@ spec:
                         minLength: 1
                         pattern: ^https?://
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a URL that starts with https:// or http://
+                          rule: self.matches('^https?://')
                     required:
                     - url
                     type: object

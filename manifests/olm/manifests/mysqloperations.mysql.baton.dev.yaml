@@ -93,12 +93,20 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9._-]+\.[0-9]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be the name of a binary log without its directory, such as binlog.000042
+                  rule: self.matches('^[A-Za-z0-9._-]+\\.[0-9]+$')
               clusterName:
                 description: Name of the MysqlCluster in this namespace.
                 maxLength: 52
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               delay:
                 description: >-
                   Replication delay for DelayReplication, for example 1h. Rounded up to whole
@@ -125,12 +133,22 @@ spec:
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
               source:
                 description: "New replication source for Relocate and RelocateReplicas, as host:port. Default: the primary."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an address with a port, as in the cluster's status.servers, such as
+                    db-1:3306 or [2001:db8::1]:3306
+                  rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
             required:
             - action
             - clusterName

@@ -35,6 +35,9 @@ spec:
                 minLength: 1
                 pattern: ^[^/\s]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must not contain slashes or spaces
+                  rule: self.matches('^[^/\\s]+$')
               candidates:
                 description: |-
                   Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
@@ -57,6 +60,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     until:
                       description: Expiry time, in RFC 3339 format.
                       format: date-time
@@ -136,6 +144,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     since:
                       description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
@@ -179,6 +192,11 @@ spec:
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     since:
                       description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
@@ -246,12 +264,20 @@ spec:
                       minLength: 1
                       pattern: ^[^~=,\s][^=,]*$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not contain = or commas, or start with ~ or a space
+                        rule: self.matches('^[^~=,\\s][^=,]*$')
                     server:
                       description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an address with a port, as in the cluster's status.servers, such as
+                          db-1:3306 or [2001:db8::1]:3306
+                        rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
                     value:
                       default: ""
                       description: Value of the tag. May be empty.

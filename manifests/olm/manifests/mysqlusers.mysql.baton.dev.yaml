@@ -59,6 +59,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               grants:
                 description: All privileges of the account. Baton revokes any others.
                 items:
@@ -102,6 +107,9 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_.%:/-]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be one host or pattern without quotes, such as %, 10.0.% or 10.0.0.0/16
+                  rule: self.matches('^[A-Za-z0-9_.%:/-]+$')
               keepOldPassword:
                 description: |-
                   Time for which the previous password still works after a change, for example 1h. Needs MySQL 8.0.14 or later.
@@ -125,6 +133,9 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9_.@$+-]*$
                 type: string
+                x-kubernetes-validations:
+                - message: "must be a user name without quotes: letters, digits, underscores and, after the first character, . @ $ + -"
+                  rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.@$+-]*$')
               requireTls:
                 description: |-
                   If true, the account can log in only over TLS (REQUIRE SSL). If false, Baton removes any such requirement.
@@ -139,6 +150,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               whenDeleted:
                 description: Handling of the data when its resource is deleted.
                 enum:

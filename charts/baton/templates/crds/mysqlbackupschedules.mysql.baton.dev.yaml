@@ -55,6 +55,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must consist of lower-case letters, digits, dashes and dots, with a letter or
+                    digit at each end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
               schedule:
                 description: |-
                   Cron expression with five fields, as for a CronJob, for example "0 2 * * *"; or @hourly, @daily, @weekly or

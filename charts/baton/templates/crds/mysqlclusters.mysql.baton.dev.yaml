@@ -106,24 +106,41 @@ spec:
                         minLength: 3
                         pattern: ^[a-z0-9]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of the storage account, not its URL: lower-case letters and digits"
+                          rule: self.matches('^[a-z0-9]+$')
                       container:
                         description: Name of an existing container.
                         maxLength: 63
                         minLength: 3
                         pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of the container, in lower case, such as backups; put a path
+                            into prefix
+                          rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - account
                     - container
@@ -141,6 +158,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - secretName
                     type: object
@@ -151,20 +173,33 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 222
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or gs://backups;
+                            put a path into prefix
+                          rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -176,17 +211,29 @@ spec:
                     minLength: 1
                     pattern: ^\S+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an image without spaces, such as mysql:8.4
+                      rule: self.matches('^\\S+$')
                   maxRate:
                     description: "Bytes per second that a backup reads from its server, for example 50Mi; at least 1Mi. Default: no limit."
-                    pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    pattern: >-
+                      a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                      space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                     x-kubernetes-int-or-string: true
                   resources:
                     description: "CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory."
                     properties:
                       limits:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                           follows the memory limit, or else the memory request.
@@ -194,9 +241,16 @@ spec:
                         type: object
                       requests:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
-                        description: "Requests by resource name, for example cpu: 2."
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: "Requests by resource name, for example cpu: 0.5."
                         maxProperties: 16
                         type: object
                     type: object
@@ -231,27 +285,44 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 63
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or s3://backups;
+                            put a path into prefix
+                          rule: self.matches('^(s3://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       endpoint:
                         description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                         maxLength: 300
                         minLength: 1
-                        pattern: >-
-                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with https:// or http:// and has no path, such as
+                            https://minio:9000
+                          rule: >-
+                            self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                       prefix:
                         description: "Prefix of the object keys, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       region:
                         description: "Region of the bucket. Default: us-east-1."
                         maxLength: 63
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
@@ -260,6 +331,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -276,7 +352,9 @@ spec:
                         description: |-
                           Size, which must exceed the data by the redo log and 500Mi. Default: the largest size of the instances' volumes.
                           Without instances, the default is an emptyDir on the node's disk.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                     type: object
                   serviceAccountName:
@@ -287,6 +365,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   volume:
                     description: >-
                       PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
@@ -300,12 +383,21 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       prefix:
                         description: "Directory on the volume, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                     required:
                     - claimName
                     type: object
@@ -590,9 +682,9 @@ spec:
                             minLength: 3
                             type: string
                             x-kubernetes-validations:
-                            - message: "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots"
+                            - message: "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots; put a path into prefix"
                               rule: >-
-                                self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                                self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')
                           endpoint:
                             description: |-
                               URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
@@ -603,7 +695,7 @@ spec:
                             x-kubernetes-validations:
                             - message: export.s3.endpoint must be a URL like https://host:port, without a path
                               rule: >-
-                                self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?$')
+                                self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                           prefix:
                             description: "Prefix of the object keys, for example mysql/shop. Default: none."
                             maxLength: 512
@@ -613,7 +705,7 @@ spec:
                             - message: >-
                                 export.s3.prefix must be path segments of letters, digits and _ . = -,
                                 separated by /
-                              rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                           region:
                             default: us-east-1
                             description: "Region of the bucket. Default: us-east-1."
@@ -857,6 +949,9 @@ spec:
                           description: "HTTP method: GET, POST (default), PUT, PATCH or DELETE."
                           pattern: ^(GET|POST|PUT|PATCH|DELETE)$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be GET, POST, PUT, PATCH or DELETE, in upper case
+                            rule: self in ['GET', 'POST', 'PUT', 'PATCH', 'DELETE']
                         secretName:
                           description: |-
                             Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
@@ -872,6 +967,9 @@ spec:
                           minLength: 1
                           pattern: ^https?://
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a URL that starts with https:// or http://
+                            rule: self.matches('^https?://')
                       required:
                       - url
                       type: object
@@ -1066,6 +1164,11 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of lower-case letters, digits and dashes, with a letter or digit
+                          at each end
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                     "on":
                       description: |-
                         Alias of events. Prefer events: this key needs quotes in YAML ("on"), because kubectl and Helm read an unquoted
@@ -1177,8 +1280,14 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   config:
                     additionalProperties:
+                      nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     description: |-
                       MySQL options as in the mysqld section of my.cnf, for example max_connections: 500. Baton validates a change,
@@ -1207,6 +1316,9 @@ spec:
                     minLength: 1
                     pattern: ^\S+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an image without spaces, such as mysql:8.4
+                      rule: self.matches('^\\S+$')
                   podTemplateName:
                     description: |-
                       Name of a PodTemplate in this namespace that the pods are based on, for scheduling, sidecars, labels and image
@@ -1215,6 +1327,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   replaceAfter:
                     default: 30m
                     description: |-
@@ -1239,8 +1356,15 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                           follows the memory limit, or else the memory request.
@@ -1248,9 +1372,16 @@ spec:
                         type: object
                       requests:
                         additionalProperties:
-                          pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                          x-kubernetes-int-or-string: true
-                        description: "Requests by resource name, for example cpu: 2."
+                          not:
+                            maxLength: 0
+                            maximum: 0.0
+                            minLength: 1
+                            minimum: 1.0
+                          pattern: >-
+                            a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                            space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: "Requests by resource name, for example cpu: 0.5."
                         maxProperties: 16
                         type: object
                     type: object
@@ -1270,13 +1401,17 @@ spec:
                         description: |-
                           Size up to which Baton expands a volume automatically, by a quarter whenever it is 80 % full. Default: no
                           automatic expansion.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                       size:
                         description: |-
                           Size of each volume, for example 20Gi; at least 512Mi. A larger size expands the volumes. If the StorageClass
                           cannot do that, or the size is smaller, Baton replaces the servers one at a time.
-                        pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                        pattern: >-
+                          a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                          space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         x-kubernetes-int-or-string: true
                       whenDeleted:
                         default: Retain
@@ -1630,24 +1765,41 @@ spec:
                         minLength: 3
                         pattern: ^[a-z0-9]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of the storage account, not its URL: lower-case letters and digits"
+                          rule: self.matches('^[a-z0-9]+$')
                       container:
                         description: Name of an existing container.
                         maxLength: 63
                         minLength: 3
                         pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of the container, in lower case, such as backups; put a path
+                            into prefix
+                          rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - account
                     - container
@@ -1665,6 +1817,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - secretName
                     type: object
@@ -1675,20 +1832,33 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 222
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or gs://backups;
+                            put a path into prefix
+                          rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
                         description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -1700,6 +1870,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   s3:
                     description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
                     properties:
@@ -1707,27 +1882,44 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 63
                         minLength: 3
-                        pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be the name of a bucket in lower case, such as backups or s3://backups;
+                            put a path into prefix
+                          rule: self.matches('^(s3://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
                       endpoint:
                         description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                         maxLength: 300
                         minLength: 1
-                        pattern: >-
-                          ^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with https:// or http:// and has no path, such as
+                            https://minio:9000
+                          rule: >-
+                            self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                       prefix:
                         description: "Prefix of the object keys, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       region:
                         description: "Region of the bucket. Default: us-east-1."
                         maxLength: 63
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       secretName:
                         description: |-
                           Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
@@ -1736,6 +1928,11 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                     required:
                     - bucket
                     type: object
@@ -1747,6 +1944,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   to:
                     description: "The moment to restore. Default: the end of the archive."
                     properties:
@@ -1762,6 +1964,10 @@ spec:
                         maxLength: 100
                         pattern: ^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be one GTID, not a range, such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:23
+                          rule: >-
+                            self.matches('^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$')
                       time:
                         description: >-
                           Time in RFC 3339 format, for example 2027-01-05T09:30:00Z. The restore ends
@@ -1786,12 +1992,21 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                       prefix:
                         description: "Directory on the volume, for example mysql/shop. Default: none."
                         maxLength: 512
                         minLength: 1
-                        pattern: ^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . = -, separated by /, such as
+                            mysql/shop
+                          rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                     required:
                     - claimName
                     type: object
@@ -1820,6 +2035,9 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_-]+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be the name of one datacenter: letters, digits, underscores and dashes"
+                            rule: self.matches('^[A-Za-z0-9_-]+$')
                         maxItems: 16
                         type: array
                       key:
@@ -1829,6 +2047,11 @@ spec:
                         maxLength: 256
                         pattern: ^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be path segments of letters, digits and _ . -, with no slash at either
+                            end, such as mysql/master/shop
+                          rule: self.matches('^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$')
                       secretName:
                         description: >-
                           Name of a Secret in this namespace with the key token (an ACL token), ca.crt
@@ -1841,6 +2064,11 @@ spec:
                         maxLength: 512
                         pattern: ^https?://[A-Za-z0-9.:\[\]_-]+/?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL with https:// or http:// and without a path, such as
+                            http://consul:8500
+                          rule: self.matches('^https?://[A-Za-z0-9.:\\[\\]_-]+/?$')
                     required:
                     - url
                     type: object
@@ -1916,6 +2144,9 @@ spec:
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                   proxies:
                     description: HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
                     items:
@@ -1939,6 +2170,9 @@ spec:
                               minLength: 3
                               pattern: ^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be BACKEND/SERVER as in the HAProxy configuration, such as mysql/primary
+                                rule: self.matches('^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$')
                           required:
                           - address
                           type: object
@@ -1948,6 +2182,11 @@ spec:
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must consist of lower-case letters, digits and dashes, with a letter or digit
+                              at each end
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         proxysql:
                           description: ProxySQL to update through its admin interface. Experimental.
                           properties:
@@ -2003,6 +2242,9 @@ spec:
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                 type: object
                 x-kubernetes-validations:
                 - message: primaryService and replicaService must differ
@@ -2355,6 +2597,33 @@ spec:
                   DNS name that applications use to reach the primary, from spec.domain or
                   spec.queries.domain.
                 type: string
+              effective:
+                description: >-
+                  Values in effect for the settings whose defaults depend on spec.instances,
+                  whether or not the spec sets them.
+                properties:
+                  detectionTier:
+                    description: Value of spec.detection.tier.
+                    type: string
+                  durabilityMode:
+                    description: Value of spec.durability.mode.
+                    type: string
+                  readOnlyPrimary:
+                    description: Value of spec.failover.readOnlyPrimary.
+                    type: string
+                  rebuild:
+                    description: Value of spec.failover.rebuild.
+                    type: string
+                  replicationSettings:
+                    description: Value of spec.detection.replicationSettings.
+                    type: string
+                required:
+                - detectionTier
+                - durabilityMode
+                - readOnlyPrimary
+                - rebuild
+                - replicationSettings
+                type: object
               epoch:
                 description: |-
                   Counter that increases with every failover and switchover. A server promoted in a higher epoch supersedes all
@@ -2368,6 +2637,11 @@ spec:
                   is updated when it has doubled or halved, and is absent if no server would be promoted.
                 format: int64
                 type: integer
+              firstStart:
+                description: |-
+                  Name of the MysqlFailover that made the first primary of a new cluster of instances writable. Nothing had
+                  failed, so it is not shown as lastFailover.
+                type: string
               instances:
                 description: The servers that Baton runs (spec.instances).
                 items:
@@ -2788,8 +3062,15 @@ spec:
                           properties:
                             limits:
                               additionalProperties:
-                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                                x-kubernetes-int-or-string: true
+                                not:
+                                  maxLength: 0
+                                  maximum: 0.0
+                                  minLength: 1
+                                  minimum: 1.0
+                                pattern: >-
+                                  a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                                  space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-preserve-unknown-fields: true
                               description: |-
                                 Limits by resource name, for example memory: 8Gi. Unless config sets innodb_buffer_pool_size, the buffer pool
                                 follows the memory limit, or else the memory request.
@@ -2797,9 +3078,16 @@ spec:
                               type: object
                             requests:
                               additionalProperties:
-                                pattern: ^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
-                                x-kubernetes-int-or-string: true
-                              description: "Requests by resource name, for example cpu: 2."
+                                not:
+                                  maxLength: 0
+                                  maximum: 0.0
+                                  minLength: 1
+                                  minimum: 1.0
+                                pattern: >-
+                                  a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
+                                  space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                x-kubernetes-preserve-unknown-fields: true
+                              description: "Requests by resource name, for example cpu: 0.5."
                               maxProperties: 16
                               type: object
                           type: object
