@@ -385,7 +385,7 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
         cluster(&server, &client, ports);
     }
     let succeeded = || {
-        let record = |number| server.object("mysqlfailovers", "default", &format!("c{number:02}-7"));
+        let record = |number| server.object("mysqlfailovers", "default", &format!("c{number:02}-epoch-7"));
         let phase = |number| record(number).map(|record| record["status"]["phase"] == "Succeeded");
         (0..CLUSTERS).filter(|number| phase(*number) == Some(true)).count()
     };

@@ -45,7 +45,12 @@ fn narrowed(at: &str, then: &Value, now: &Value) -> Vec<String> {
             "enum" => !old.is_null() && items(old).iter().all(|value| items(new).contains(value)),
             "required" => items(new).iter().all(|name| items(old).contains(name)),
             "type" | "anyOf" | "x-kubernetes-int-or-string" => new.is_null() && any_type,
-            "x-kubernetes-preserve-unknown-fields" => *new == true,
+            "x-kubernetes-preserve-unknown-fields" | "nullable" => *new == true,
+            // Every number and every string fails these limits, so their negation accepts both.
+            "not" => {
+                let unmet = json!({ "minimum": 1.0, "maximum": 0.0, "minLength": 1, "maxLength": 0 });
+                then["x-kubernetes-int-or-string"] == true && *new == unmet
+            }
             "pattern" => new.is_null() || old.as_str().is_some_and(|old| matches_as_much(old, new.as_str().unwrap())),
             _ if key.starts_with("max") => new.is_null() || limits.is_some_and(|(old, new)| new >= old),
             _ if key.starts_with("min") => new.is_null() || limits.is_some_and(|(old, new)| new <= old),

@@ -83,8 +83,9 @@ pub fn draw(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mu
         let full = (0..4).map(|replica| Kind::Full(Target::Replica(replica)));
         plan.extend(full.map(|kind| Fault { when: early, kind, for_ms: 60_000 }));
     }
-    if random.chance(40) {
-        let kind = random.pick(&[Kind::Kill(Target::Chosen), Kind::Isolate(Target::Chosen), Kind::KillLeader]);
+    if random.chance(60) {
+        let (kill, isolate) = (Kind::Kill(Target::Chosen), Kind::Isolate(Target::Chosen));
+        let kind = random.pick(&[kill, kill, isolate, isolate, Kind::KillLeader]);
         plan.push(Fault { when: When::EpochWritten, kind, for_ms: time(random) });
     }
 }
