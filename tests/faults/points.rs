@@ -58,7 +58,7 @@ pub enum At {
 }
 
 /// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
-pub const EFFECTS: [(&str, At); 61] = [
+pub const EFFECTS: [(&str, At); 62] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
@@ -120,6 +120,7 @@ pub const EFFECTS: [(&str, At); 61] = [
     ("RestoreBinlogSync", At::In(Situation::Backlog)),
     ("AdoptOwnTransactions", At::Never("follows a second fault; the simulation interrupts it")),
     ("SkipOwnDuplicate", At::NotAsked),
+    ("DiscardRelayLog", At::NotAsked),
 ];
 
 /// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long

@@ -66,5 +66,9 @@ async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     .await;
     sleep(Duration::from_secs(3)).await;
     let acts = task.world.acts.lock().unwrap().clone();
-    assert!(acts.iter().all(|(server, _)| *server != addrs[3]), "{acts:?}");
+    // The operator only checks whether the duplicate key is in one of its own tables.
+    let on_broken: Vec<_> = acts.iter().filter(|(server, _)| *server == addrs[3]).map(|(_, act)| act.name()).collect();
+    assert_eq!(on_broken, ["SkipOwnDuplicate"]);
+    let error = "SELECT MAX(LAST_ERROR_NUMBER) FROM performance_schema.replication_applier_status_by_worker";
+    assert_eq!(broken.value(error).await.unwrap(), "1062", "the application's transaction must not be skipped");
 }

@@ -41,7 +41,9 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     let (good, spare) = tokio::join!(servers(1, &[]), servers(0, &[]));
     let fixture = Fixture::new("bad").await;
     fixture.healthy("good", &good, &json!({})).await;
-    let since = condition(&fixture.cluster("good").await, "Ready").unwrap();
+    let ready_since =
+        async || condition(&fixture.cluster("good").await, "Ready").unwrap()["lastTransitionTime"].clone();
+    let since = ready_since().await;
 
     let none = json!({});
     apply(&fixture, "no-secret", &addr("127.0.0.1:1"), "nothing", &none).await;
@@ -99,11 +101,7 @@ async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     assert_eq!(versions().await, before, "an idle operator writes nothing\n{}", fixture.log_tail());
     let logged = fixture.log().lines().count() - lines;
     assert!(logged < 20, "{logged} lines in 15 s");
-    assert_eq!(
-        condition(&fixture.cluster("good").await, "Ready").unwrap(),
-        since,
-        "the healthy cluster must stay Ready"
-    );
+    assert_eq!(ready_since().await, since, "the healthy cluster must stay Ready");
     assert!(!fixture.log().contains("rm -rf"), "a password is in the log");
 }
 

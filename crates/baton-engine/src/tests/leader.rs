@@ -80,7 +80,8 @@ impl Journal for Leader {
         if !recovery.hooks.is_empty() {
             sleep(Duration::from_millis(HOOKS_MS)).await;
         }
-        let taken = self.unseen.as_ref().is_some_and(|unseen| unseen.record == recovery.record);
+        let taken =
+            self.unseen.as_ref().is_some_and(|unseen| (unseen.epoch, unseen.part) == (recovery.epoch, recovery.part));
         if taken { Err(JournalError::Lost("the recovery has already run".to_owned())) } else { Ok(()) }
     }
 

@@ -49,6 +49,12 @@ impl AckWait {
         *self = Self { connections_added: self.connections_added, ..Self::default() };
     }
 
+    /// Drops the counts for the model checker. Every further probe is a paused one, which does all that a quick one does.
+    pub(super) fn forget(&mut self) {
+        self.restart();
+        self.quick_polls = QUICK_POLLS;
+    }
+
     /// Notes an error of an action on the server that is being made writable.
     pub(super) fn note_error(&mut self, error: &ActionError) {
         self.full |= error.contact() == Some(FailureKind::Saturated);

@@ -66,7 +66,7 @@ impl Machine {
         }
         // These only lengthen timeouts and pace retries, and the model lets any action time out at any moment.
         self.timeouts.clear();
-        self.ack_wait.restart();
+        self.ack_wait.forget();
         self.selection.adopt_at = self.selection.adopt_at.max(now);
         self.selection.rejected.values_mut().for_each(String::clear);
         let promoting = self.record.new_primary.as_ref().filter(|_| self.stage == Stage::Promote);
