@@ -112,7 +112,7 @@ pub fn plan(situation: &Situation<'_>, wanted: Option<&ServerAddr>, gone: &[Serv
     let chosen = choose(situation, &servers, wanted);
     let supersedes = situation.open().map(|record| record.record.clone());
     let mut plan = Plan { shared, servers, supersedes, ..Plan::default() };
-    if let Some(primary) = working_primary(situation) {
+    if let Some(primary) = working_primary(situation, wanted) {
         plan.objections.push(format!(
             "there is nothing to recover: {primary} is the only writable server, and every server that can follow it \
              does; to replace it, use a switchover or a forced failover"
@@ -196,11 +196,17 @@ fn choose<'a>(
     best.ok_or_else(|| "no responding server can be promoted".to_owned())
 }
 
-/// Returns the primary if the cluster works: no recovery is open, the primary commits, no other server is writable, and
-/// every server that can replicate from the primary does.
-fn working_primary<'a>(situation: &Situation<'a>) -> Option<&'a ServerAddr> {
+/// Returns the primary if the cluster works: no recovery is open, the primary commits and has lost nothing, no other
+/// server is writable, and every server that can replicate from the primary does. A user who asks for the other side of a
+/// split, `wanted`, has something to recover even then.
+fn working_primary<'a>(situation: &Situation<'a>, wanted: Option<&ServerAddr>) -> Option<&'a ServerAddr> {
     let snapshot = situation.snapshot;
     let primary = responding(situation, situation.primary().filter(|_| situation.open().is_none())?)?;
+    let others: Vec<_> = situation.responding().filter(|(addr, _)| *addr != primary.0).map(|(_, seen)| seen).collect();
+    let diverged = |addr: &ServerAddr| !situation.discarded(addr, primary).is_empty();
+    if loss::unexportable(primary.1, &others).is_some() || wanted.is_some_and(diverged) {
+        return None;
+    }
     let acked = |state: &ServerState| state.stuck_since.is_none();
     let commits = primary.1.settings.writable() && snapshot.servers.get(primary.0).is_some_and(acked);
     let settled = |(addr, seen): Server<'_>| {

@@ -105,6 +105,17 @@ fn working_cluster_has_nothing_to_recover_until_its_primary_is_read_only() {
 }
 
 #[test]
+fn user_may_choose_the_fenced_side_of_a_split() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+    add(&mut cluster, "r1", &transactions(2, 3));
+    add(&mut cluster, "p", &newest(102));
+    assert!(objects(&planned(&mut cluster, None, None, &[]), "there is nothing to recover"));
+    let plan = planned(&mut cluster, None, Some("r1"), &[]);
+    assert_eq!((plan.primary, plan.loss, plan.objections), (Some(addr("r1")), newest(102), Vec::new()));
+}
+
+#[test]
 fn co_primary_loses_only_what_it_cannot_receive() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.follow("p", "r1").received = GtidSet::default();
