@@ -19,8 +19,8 @@ async fn fill(site: &Site, index: usize) -> Vec<Conn> {
     loop {
         match site.server(index).connect(Account::App).await {
             Ok(client) => clients.push(client),
-            Err(error) if error.to_string().contains("Too many connections") => return clients,
-            Err(error) => panic!("server {index}: {error}"),
+            Err(error) if format!("{error:?}").contains("Too many connections") => return clients,
+            Err(error) => panic!("server {index}: {error:?}"),
         }
     }
 }
@@ -64,6 +64,21 @@ async fn failover_succeeds_while_the_replicas_have_no_free_connection() {
     let record = only_record(&site).await;
     assert!(!steps(&record).contains(&"LeftForAnother"), "{record}");
     drop(clients);
+    site.replicated(new, &[3 - new]).await;
+    assert_never_quarantined(&site);
+}
+
+#[tokio::test]
+async fn client_that_has_locked_the_epoch_table_does_not_block_a_failover() {
+    let mut site = Site::start("locked-epoch", semi_sync(Series::Mysql84, &[])).await;
+    site.ready(managed_semi_sync()).await;
+    site.replicated(0, &[1, 2]).await;
+    let lock = "LOCK TABLES baton.epoch READ";
+    let dumps = [site.session(1, lock).await, site.session(2, lock).await];
+
+    let new = site.fail_over(0).await;
+
+    drop(dumps);
     site.replicated(new, &[3 - new]).await;
     assert_never_quarantined(&site);
 }

@@ -179,11 +179,11 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
     let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
     let candidates = with_stable_reasons(decision.candidates, &replicas, policy);
     let plan = |chosen: &Chosen| {
-        let chosen = replicas.get_key_value(&chosen.server)?;
         Some(Plan {
             snapshot,
             old: old.map(|seen| (primary, seen)),
-            chosen,
+            chosen: replicas.get_key_value(&chosen.server)?,
+            set: chosen.set.clone(),
             replicas: &replicas,
             durability: &durability,
             policy,

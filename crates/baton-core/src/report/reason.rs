@@ -102,6 +102,8 @@ reasons! {
     TooFewAckers: Waits,
     /// The primary does not respond to probes.
     Unreachable: Blocks,
+    /// The server that would be promoted has stopped receiving, and lacks transactions of the primary.
+    CandidateStale: Warns,
     /// Too few semi-sync replicas respond to fence the primary.
     CannotFence: Blocks,
     /// A mandatory `PreFailover` hook can never run.

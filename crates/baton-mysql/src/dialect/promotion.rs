@@ -42,6 +42,12 @@ const LOCKS: &str = "SELECT t.PROCESSLIST_ID AS id, t.PROCESSLIST_TIME AS second
     AND t.PROCESSLIST_TIME >= 2 AND t.PROCESSLIST_ID <> CONNECTION_ID() AND t.PROCESSLIST_USER IS NOT NULL \
     ORDER BY seconds DESC LIMIT 3";
 
+/// Lists the sessions that hold `LOCK TABLES baton.epoch READ`, as a dump of all databases can.
+pub(crate) const EPOCH_LOCK_HOLDERS: &str = "SELECT t.PROCESSLIST_ID AS id \
+    FROM performance_schema.metadata_locks l JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID \
+    WHERE l.OBJECT_SCHEMA = 'baton' AND l.OBJECT_NAME = 'epoch' AND l.LOCK_TYPE = 'SHARED_READ_ONLY' \
+    AND l.LOCK_STATUS = 'GRANTED'";
+
 /// Lists transactions that have modified rows and have been open for at least 5 s. Making the server read-only would
 /// roll them back. Shorter transactions are ignored, because clients have to retry those anyway.
 ///

@@ -288,13 +288,29 @@ impl ActionContext<'_> {
             let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
             let waits =
                 rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
-            // Waits for a table lock are tolerated. Its holder may be an earlier attempt that is waiting for a
-            // semi-sync ACK.
             if let Some(lock @ Lock::GlobalRead(_)) = waits {
                 self.kill(&[id]).await?;
                 return Err(Failed::Locked(self.main.cache.lock().unwrap_or(lock)));
             }
+            if waits == Some(Lock::Table) && self.version().shows_locks() {
+                self.kill_epoch_lock_holders().await?;
+            }
         }
+    }
+
+    /// Disconnects the clients that have locked Baton's own table. Other holders of a table lock are left alone, because
+    /// one may be an earlier attempt that is waiting for a semi-sync ACK.
+    async fn kill_epoch_lock_holders(&mut self) -> Result<(), Failed> {
+        let rows = match self.query("the query for locks on baton.epoch", promotion::EPOCH_LOCK_HOLDERS).await {
+            Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
+            other => other?,
+        };
+        let ids: Vec<u64> = rows.iter().filter_map(|row| Named(row).number(&["id"])).collect();
+        for id in &ids {
+            tracing::warn!(server = %self.addr, connection = id, "killing a session that has locked table baton.epoch");
+        }
+        // A refused KILL must not pass for a refused epoch row, without which the promotion would go on.
+        self.kill(&ids).await.map_err(|_| Failed::Locked(Lock::Table))
     }
 
     /// Runs `STOP REPLICA` on the new primary without letting it delay the promotion.

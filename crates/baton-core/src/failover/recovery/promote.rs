@@ -312,7 +312,8 @@ impl Machine {
             // Persist only the first promotion error. Later ones differ only in their timing.
             self.persisted.retry_at.get_or_insert(gate.now);
         }
-        self.record.message = format!("failed to promote {new_primary}: {error}");
+        // The error starts with the server's address.
+        self.record.message = format!("failed to promote {error}");
         self.ack_wait.note_error(error);
         let Some(member) = self.members.get(&new_primary) else { return };
         let transient = error.is_transient(action);

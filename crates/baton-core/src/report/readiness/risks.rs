@@ -7,9 +7,10 @@ use crate::{
     failover::candidate,
     model::{
         durability::Durability,
+        gtid::GtidSet,
         id::ServerAddr,
-        observation::{Channel, FailureKind, Observation},
-        policy::Policy,
+        observation::{Channel, FailureKind, Observation, Receiver},
+        policy::{DataLoss, Policy},
         snapshot::{Snapshot, contact::no_connection},
     },
     report::reason::Reason,
@@ -20,6 +21,8 @@ pub(super) struct Plan<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) old: Option<(&'a ServerAddr, &'a Observation)>,
     pub(super) chosen: (&'a ServerAddr, &'a Observation),
+    /// The transactions with which the chosen server would be promoted.
+    pub(super) set: GtidSet,
     pub(super) replicas: &'a BTreeMap<ServerAddr, Observation>,
     pub(super) durability: &'a Durability,
     pub(super) policy: &'a Policy,
@@ -31,6 +34,7 @@ impl Plan<'_> {
     pub(super) fn risk(&self) -> Option<(Reason, String)> {
         let checks = [
             (Reason::Locked, Self::locked as fn(&Self) -> Option<String>),
+            (Reason::CandidateStale, Self::stale),
             (Reason::MissingRights, Self::missing_rights),
             (Reason::ReplicaCannotFollow, Self::stranded),
             (Reason::TooManyConnections, Self::full),
@@ -64,6 +68,19 @@ impl Plan<'_> {
              {}",
             seen.setup.lock?
         ))
+    }
+
+    /// Reports a loss that is certain and keeps growing, unless the user has accepted any loss.
+    fn stale(&self) -> Option<String> {
+        let ((chosen, seen), (_, old)) = (self.chosen, self.old?);
+        let stopped = |it: &Channel| it.receiver == Receiver::Stopped;
+        let accepted = self.policy.failover.data_loss == Some(DataLoss::Accept);
+        (!accepted && seen.channels.iter().all(stopped) && !self.set.contains(&old.executed)).then(|| {
+            format!(
+                "a failover would choose {chosen}, which has stopped receiving from the primary, and lose every \
+                 transaction since then; repair its replication"
+            )
+        })
     }
 
     fn missing_rights(&self) -> Option<String> {

@@ -74,6 +74,18 @@ fn replica_with_a_stopped_receiver_counts_as_missing_transactions() {
 }
 
 #[test]
+fn only_candidate_that_has_stopped_receiving_is_reported_as_stale() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("r2").observation.settings.log_bin = false;
+    cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+    cluster.server("p").observation.executed = transactions(1, 105);
+    let found = assess_now(&mut cluster, &policy());
+    assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");
+    cluster.server("r1").observation.channels[0].receiver = Receiver::Running;
+    assert!(assess_now(&mut cluster, &policy()).ready);
+}
+
+#[test]
 fn relay_log_backlog_prevents_readiness_only_with_relay_log_refuse() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let seen = &mut cluster.server("r1").observation;
