@@ -61,6 +61,12 @@ async fn adopt(fixture: &Fixture, name: &str, mode: &[&str]) {
     apply(&spec);
     shows(fixture, name, json!(OF_SERVERS), OF_SERVERS).await;
 
+    // The operator's write has left the manifest's fields to their owner, who can still remove them.
+    spec.as_object_mut().unwrap().remove("detection");
+    apply(&spec);
+    shows(fixture, name, json!(OF_SERVERS), OF_SERVERS).await;
+    assert_ne!(fixture.cluster(name).await.data["spec"]["detection"]["writeCanary"], "Disabled");
+
     // A value in the manifest survives the adoption, even if it equals the default.
     (spec["instances"], spec["failover"]) = (instances(), json!({ "rebuild": "Never" }));
     apply(&spec);
@@ -74,7 +80,7 @@ async fn adopt(fixture: &Fixture, name: &str, mode: &[&str]) {
 #[tokio::test]
 async fn existing_servers_read_back_their_defaults_and_instances_keep_their_own() {
     let _shared = API_SERVER.read().await;
-    let fixture = Fixture::new("defaults").await;
+    let fixture = Fixture::with("defaults", &["--instance-image=baton"]).await;
     assert!(kubectl(&fixture, &["create"], "new", &json!({ "instances": instances() })));
     tokio::join!(
         shows(&fixture, "new", json!([null, null, null, null, null]), OF_INSTANCES),

@@ -170,9 +170,10 @@ async fn fields_without_a_schema_cost_little_more_than_their_text() {
     // 210 KB as text, and 20 MB as a tree.
     let config = json!({ "a": vec![json!({ "": 0 }); 30_000] });
     let spec = json!({ "instances": { "image": "mysql:8.4", "storage": { "size": "1Gi" }, "config": config } });
-    let fleet = json!({ "source": { "seeds": [] }, "template": spec });
+    let seed = json!({ "name": "shop", "host": "127.0.0.1", "port": 1 });
+    let fleet = json!({ "source": { "seeds": [seed] }, "template": spec });
     for index in 0..10 {
-        for (kind, spec, reason) in [("MysqlCluster", &spec, "InvalidConfig"), ("MysqlFleet", &fleet, "InStep")] {
+        for (kind, spec, reason) in [("MysqlCluster", &spec, "InvalidConfig"), ("MysqlFleet", &fleet, "Incomplete")] {
             let name = format!("tree-{index}");
             let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
             fixture.kubernetes.apply(kind, object).await.unwrap();

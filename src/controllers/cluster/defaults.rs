@@ -52,11 +52,8 @@ pub(super) async fn store(
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let mut result = Ok(());
     for _ in 0..PATCHES_MAX {
-        let patch = patch(&object.metadata, &object.spec).or_else(|| disown(&object.metadata));
-        let Some(mut patch) = patch else { return Ok(()) };
-        patch["metadata"]["resourceVersion"] = json!(object.metadata.resource_version);
-        match call("store the defaults in the MysqlCluster", api.patch(&key.name, &params, &Patch::Merge(&patch))).await
-        {
+        let Some(patch) = next_patch(object) else { return Ok(()) };
+        match call("store the defaults in the MysqlCluster", api.patch(&key.name, &params, &patch)).await {
             Ok(patched) => (*object, result) = (patched, Ok(())),
             Err(error) if error.is_conflict() => {
                 (*object, result) = (call("read the MysqlCluster", api.get(&key.name)).await?, Err(error));
@@ -69,6 +66,15 @@ pub(super) async fn store(
         }
     }
     result
+}
+
+/// Returns the patch that is due. It applies only to this version of the cluster.
+fn next_patch(object: &StoredCluster) -> Option<Patch<Value>> {
+    let Some(mut patch) = patch(&object.metadata, &object.spec) else {
+        return serde_json::from_value(disown(&object.metadata)?).ok().map(Patch::Json);
+    };
+    patch["metadata"]["resourceVersion"] = json!(object.metadata.resource_version);
+    Some(Patch::Merge(patch))
 }
 
 /// Returns the merge patch that adds the missing defaults to a cluster, or removes them from one with instances.
@@ -114,13 +120,18 @@ fn requires_mode(spec: &Value) -> bool {
     spec["instances"]["count"] == 2 && spec["servers"].is_null() && spec["podSelector"].is_null()
 }
 
-/// Returns the merge patch that removes [`MANAGER`] from `managedFields`, if it is there.
+/// Returns the JSON patch that removes [`MANAGER`] from `managedFields`, if it is there. The other entries are known
+/// only in part, so the patch must not contain them.
 fn disown(metadata: &ObjectMeta) -> Option<Value> {
-    let entries = metadata.managed_fields.iter().flatten();
-    let (own, others): (Vec<_>, Vec<_>) = entries.partition(|entry| entry.manager.as_deref() == Some(MANAGER));
+    let entries = metadata.managed_fields.as_ref()?;
+    let index = entries.iter().position(|entry| entry.manager.as_deref() == Some(MANAGER))?;
+    let path = format!("/metadata/managedFields/{index}");
     // The API server ignores an empty list, and clears the field for a list with one empty entry.
-    let kept = if others.is_empty() { json!([{}]) } else { json!(others) };
-    (!own.is_empty()).then(|| json!({ "metadata": { "managedFields": kept } }))
+    let removal = match entries.len() {
+        1 => json!({ "op": "replace", "path": path, "value": {} }),
+        _ => json!({ "op": "remove", "path": path }),
+    };
+    Some(json!([{ "op": "replace", "path": "/metadata/resourceVersion", "value": metadata.resource_version }, removal]))
 }
 
 #[cfg(test)]

@@ -29,9 +29,12 @@ pub(crate) enum Shape {
 
 /// An object of which only the keys and scalar values are kept.
 const FLAT: Shape = Shape::Fields(&[], &Shape::Scalar);
-/// The parts of `fieldsV1` that [`super::metadata`] reads.
+/// The owners of a spec's fields. Only the sections in which the operator stores defaults are kept with their fields.
+const OWNED_SPEC: Shape =
+    Shape::Fields(&[("f:detection", FLAT), ("f:durability", FLAT), ("f:failover", FLAT)], &Shape::Scalar);
+/// The parts of `fieldsV1` that the operator reads. They are incomplete, so it must never write them back.
 const OWNED_FIELDS: Shape = Shape::Fields(
-    &[("f:spec", FLAT), ("f:metadata", Shape::Fields(&[("f:annotations", FLAT)], &Shape::Scalar))],
+    &[("f:spec", OWNED_SPEC), ("f:metadata", Shape::Fields(&[("f:annotations", FLAT)], &Shape::Scalar))],
     &Shape::Scalar,
 );
 const MANAGER: Shape = Shape::Fields(&[("fieldsV1", OWNED_FIELDS)], &Shape::Scalar);
