@@ -148,6 +148,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
     let after = block.map(|block| format!(" after {block}")).unwrap_or_default();
     let lost = status.lost.as_ref().map(|lost| match (lost.known, lost.count) {
         (LossKind::None, _) => "; no confirmed write was lost".to_owned(),
+        (LossKind::AtLeast, Some(1)) => "; at least 1 transaction was lost".to_owned(),
         (LossKind::AtLeast, Some(count)) => format!("; at least {count} transactions were lost"),
         (LossKind::AtLeast, None) => "; transactions were lost".to_owned(),
         (LossKind::Unknown, _) => "; confirmed writes may have been lost".to_owned(),

@@ -167,6 +167,7 @@ fn next(
         None => {
             let mut duties = analysis::source_tests(snapshot, policy, analyses);
             duties.extend(analysis::receivers_to_restart(snapshot, policy, analyses));
+            duties.extend(housekeeping::after_rollback(snapshot, policy, facts.history.unresolved()));
             duties.extend(housekeeping::due(snapshot, policy, facts.history.last.as_ref()));
             duties.extend(housekeeping::undo_temporary(snapshot, policy));
             Next::Duties(duties)

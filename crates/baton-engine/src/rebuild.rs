@@ -88,6 +88,7 @@ impl<P: RebuildPort> Pass<P> {
 /// Clone that this process started. Dropping it closes the clone's session.
 struct StartedClone {
     server: ServerAddr,
+    started: Mono,
     result: RemoteHandle<Result<(), CloneError>>,
 }
 

@@ -323,6 +323,11 @@ fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>, analyses: &[Analys
             "SemiSync",
             format!("a commit is confirmed to the client only after a semi-sync ACK from {count} replica(s)"),
         ),
+        (_, false) if primary.is_some_and(|addr| snapshot.last(addr).is_none()) => ConditionValue::new(
+            Some(false),
+            "MayFallBack",
+            "Baton has not been able to probe the primary, so it cannot tell whether semi-sync is lossless",
+        ),
         (_, false) => ConditionValue::new(
             Some(false),
             "MayFallBack",

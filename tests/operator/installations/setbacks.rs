@@ -131,5 +131,41 @@ async fn switchover_whose_target_dies_with_its_epoch_row_is_rolled_back() {
     assert_mentions(&only_record(&site).await["message"], &["promotion failed"]);
     site.replicated(0, &[2]).await;
     site.fixture.condition("shop", "Writable", "True", "Writable").await;
+    restart(&mut site, 1).await;
+    site.replicated(0, &[1]).await;
     assert_never_quarantined(&site);
+}
+
+/// MySQL 5.7 does not show who holds the lock, so the epoch write keeps timing out.
+#[tokio::test]
+async fn switchover_whose_epoch_write_keeps_failing_is_rolled_back() {
+    let site = Site::start("stuck-epoch", semi_sync(Series::Mysql57, &[])).await;
+    site.ready(managed_semi_sync()).await;
+    site.replicated(0, &[1, 2]).await;
+    let dump = site.session(1, "LOCK TABLES baton.epoch READ").await;
+
+    let status = site.try_switchover(1).await;
+
+    assert_eq!(status["phase"], "RolledBack", "{status}");
+    site.replicated(0, &[2]).await;
+    drop(dump);
+    site.replicated(0, &[1, 2]).await;
+    assert_eq!(site.value(1, "SELECT @@super_read_only").await, "1");
+    assert_never_quarantined(&site);
+}
+
+#[tokio::test]
+async fn switchover_to_a_full_server_makes_room_before_it_blocks_writes() {
+    let site = Site::start("full-target", semi_sync(Series::Mysql80, &["--max-connections=30"])).await;
+    site.ready(managed_semi_sync()).await;
+    let clients = fill(&site, 1).await;
+    assert_eq!(site.analysis("Saturated").await["server"], site.addr(1));
+
+    site.switch_over(1).await;
+
+    let record = only_record(&site).await;
+    let position = |name| steps(&record).iter().position(|step| *step == name).expect(name);
+    assert!(position("AllowConnections") < position("BlockWrites"), "{record}");
+    drop(clients);
+    site.replicated(1, &[0, 2]).await;
 }

@@ -82,7 +82,11 @@ fn quarantined(
     let steady = closed && !unproved && (replaced.is_some() || seen.settings.super_read_only || unchanged);
     let doubt = match replaced {
         Some(record) => doubt(record, state).filter(|_| holds(Rule::Unacknowledged)),
-        None => Some(if was_once_primary(seen, primary.last.as_ref()) { FORMER_PRIMARY } else { WRITTEN_DIRECTLY }),
+        None if was_once_primary(seen, primary.last.as_ref()) => Some(FORMER_PRIMARY),
+        None if seen.identity.version.flavor == Flavor::MySql && !seen.not_originated(&found).is_empty() => {
+            Some(RECEIVED)
+        }
+        None => Some(WRITTEN_DIRECTLY),
     };
     Some(Quarantined {
         server: addr.clone(),
@@ -106,6 +110,8 @@ const NEVER_CONFIRMED: &str = "no client saw the errant transactions commit: com
 
 const WRITTEN_DIRECTLY: &str =
     "the errant transactions were written directly on this replica, so a client saw them commit";
+const RECEIVED: &str = "clients may have seen the errant transactions commit: this replica received some of them \
+    from another server, such as a former primary";
 const FORMER_PRIMARY: &str = "clients may have seen the errant transactions commit: this server is a former primary \
     or failover candidate, and no remaining MysqlFailover covers them";
 

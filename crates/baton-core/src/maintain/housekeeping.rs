@@ -10,13 +10,17 @@ mod instances;
 mod own_transactions;
 mod reconnecting;
 mod rejoined;
+mod rollback;
 mod settings;
 mod succession;
 mod temporary;
 mod unacknowledged;
 mod workload;
 
-pub use self::{failover::fences, own_transactions::adoptions, succession::succession, temporary::undo_temporary};
+pub use self::{
+    failover::fences, own_transactions::adoptions, rollback::after_rollback, succession::succession,
+    temporary::undo_temporary,
+};
 use self::{
     failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,

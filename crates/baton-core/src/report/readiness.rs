@@ -324,9 +324,11 @@ fn too_few(
 fn cannot_fence_message(durability: &Durability, trusted: &[&ServerAddr], lost: &[&ServerAddr]) -> String {
     let need = durability.fence_needs();
     let have = trusted.iter().filter(|addr| durability.ackers.contains(**addr)).count();
+    let unknown = Some(durability.unknown_ackers).filter(|unknown| *unknown > 0);
+    let unknown = unknown.map(|count| format!(", unidentified: {count}")).unwrap_or_default();
     let message = format!(
         "the primary could not be fenced, because too few of its semi-sync replicas respond (required: {need}, \
-         responding: {have})"
+         responding: {have}{unknown})"
     );
     if lost.is_empty() {
         return message;

@@ -204,7 +204,7 @@ impl<P: RebuildPort> Controller<P> {
         let (clone, result) = clone_instance(Arc::clone(&self.ports), session, plan, until, budget_ms).remote_handle();
         // The channel's receiving end lives as long as this controller, so sending cannot fail.
         drop(self.background.unbounded_send(clone.boxed()));
-        self.clone = Some(StartedClone { server: addr.clone(), result });
+        self.clone = Some(StartedClone { server: addr.clone(), started: self.ports.now(), result });
         Ok(())
     }
 

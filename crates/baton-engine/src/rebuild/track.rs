@@ -238,6 +238,13 @@ impl<P: RebuildPort> Controller<P> {
                 self.clone = None;
                 self.complete(tracked, &probes.recipient).await;
             }
+            // After a restart of the server, the session of this process's clone may never get a response.
+            CloneProgress::Broken(_) if self.reports_own_clone(probes) => {
+                let since = *tracking.idle_since.get_or_insert(self.ports.now());
+                if self.elapsed_ms(since) >= IDLE_MS {
+                    self.clone = None;
+                }
+            }
             // This process's clone has not started on the server yet, so the reported state is that of an earlier
             // clone.
             _ if self.clone.is_some() => {}
@@ -250,6 +257,12 @@ impl<P: RebuildPort> Controller<P> {
             }
             _ => {}
         }
+    }
+
+    /// Checks whether the clone that the server reports began after this process had started its own.
+    fn reports_own_clone(&self, probes: &Probes) -> bool {
+        let both = self.clone.as_ref().zip(probes.clone_status.as_ref());
+        both.is_some_and(|(own, reported)| reported.took_ms <= self.elapsed_ms(own.started))
     }
 
     /// Ends a rebuild for which no clone has been running for [`IDLE_MS`]. `interrupted` is the reason that the server

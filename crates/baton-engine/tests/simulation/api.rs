@@ -343,6 +343,9 @@ impl Api {
             if status.phase.promoted() && !status.cause.reopens() && history.last.is_none() {
                 history.last = Some(status.clone());
             }
+            if !status.phase.promoted() && history.past.len() == 1 {
+                history.unresolved = Some(Box::new(status.clone()));
+            }
         }
         self.relocations(now, &mut history);
         history

@@ -36,7 +36,11 @@ pub(super) fn refusing(addr: &ServerAddr, state: &ServerState) -> Vec<Analysis> 
 
 /// Diagnoses a server that serves existing connections but accepts no new ones.
 pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
-    let failure = seen.refuses_new.as_ref()?;
+    let Some(failure) = &seen.refuses_new else {
+        // Baton's account can still log in, because MySQL reserves a connection for administrators.
+        let evidence = || vec![Evidence::new(addr, seen.at, "has as many connections as max_connections allows")];
+        return (seen.setup.free_connections == Some(0)).then(|| Analysis::new(Code::Saturated, addr, evidence()));
+    };
     let code = if failure.kind == FailureKind::Saturated { Code::Saturated } else { Code::NoNewConnections };
     Some(Analysis::new(code, addr, vec![Evidence::new_connection(addr, failure)]))
 }

@@ -95,6 +95,19 @@ impl Machine {
         rollback != LateRollback::Impossible
     }
 
+    /// Rolls back a switchover whose promotion has failed, if writes have been blocked for too long to try again. Returns
+    /// whether the rollback has begun or is being prepared.
+    pub(super) fn roll_back_overdue_switchover(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let Some((switchover, forced)) = self.record.switchover.as_ref().zip(self.forced.as_ref()) else {
+            return false;
+        };
+        let limit_ms = switchover.max_block_ms;
+        let overdue = forced.blocked_since.is_some_and(|since| gate.now.since_ms(since) >= limit_ms);
+        let failed = self.record.new_primary.as_ref().is_some_and(|it| self.selection.rejected.contains_key(it));
+        let reason = format!("writes were blocked for more than the maximum of {limit_ms} ms");
+        overdue && failed && self.roll_back_late(&reason, gate, effects)
+    }
+
     /// Checks whether a switchover is being rolled back although the epoch write was sent.
     pub(super) fn rolls_back_late(&self) -> bool {
         self.forced.as_ref().is_some_and(|forced| forced.rolls_back_late)
@@ -150,6 +163,9 @@ impl Machine {
         let waits = probe.filter(|probe| source_side_on(probe) && !probe.settings.writable() && !row_may_wait);
         if let Some(probe) = waits {
             return (source_side_off(probe), ACTION_MS);
+        }
+        if self.rolls_back_late() && member.is_some_and(Member::needs_super_read_only) {
+            return (Action::SetReadOnly, ACTION_MS);
         }
         let back = probe.is_some_and(|probe| {
             // The epoch write removes the channel.

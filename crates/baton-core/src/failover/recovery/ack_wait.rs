@@ -5,7 +5,7 @@
 //! room on a server that has reached `max_connections`, and reconnects the receivers that were turned away.
 
 use super::{
-    machine::{ACTION_MS, Effect, Gate, Machine, Stage},
+    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS, Stage},
     member::FAILURES_MAX,
 };
 use crate::model::{
@@ -41,6 +41,8 @@ pub(super) struct AckWait {
     /// The server has turned a connection away since `max_connections` was last raised.
     full: bool,
     connections_added: u32,
+    /// No probe has shown yet whether clients have taken the connections that a switchover added.
+    room_unverified: bool,
 }
 
 impl AckWait {
@@ -87,6 +89,34 @@ impl AckWait {
 }
 
 impl Machine {
+    /// Makes room on the target of a switchover for its semi-sync replicas, while clients still write. Returns whether
+    /// there is room. If clients take every connection that is added, the switchover is aborted.
+    pub(super) fn prepare_connections(&mut self, target: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        if self.in_flight.contains_key(target) {
+            return false;
+        }
+        if std::mem::take(&mut self.ack_wait.room_unverified) {
+            self.act(gate, target, Action::Look, ACTION_MS, effects);
+            return false;
+        }
+        let free = self.members.get(target).and_then(|member| member.probe.as_ref()?.setup.free_connections);
+        let needed = self.members.len().min(EXTRA_CONNECTIONS as usize);
+        self.ack_wait.full |= self.record.wait_count > 0 && free.is_some_and(|free| free < needed);
+        if !self.ack_wait.full {
+            return true;
+        }
+        if let Some(action) = self.ack_wait.make_room() {
+            self.act(gate, target, action, ACTION_MS, effects);
+            (self.ack_wait.room_unverified, self.clock.retry_at) = (true, gate.now.plus_ms(RETRY_MS));
+        } else if let Some(forced) = &mut self.forced {
+            forced.error = Some(format!(
+                "{target} has too few free connections, although max_connections was raised by \
+                 {EXTRA_CONNECTIONS_MAX}; writes were not blocked"
+            ));
+        }
+        false
+    }
+
     /// Starts the next action of the wait for the semi-sync replicas of `server`, whose latest probe is `probe`.
     pub(super) fn await_semi_sync_replicas(
         &mut self,

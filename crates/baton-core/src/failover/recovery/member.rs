@@ -211,6 +211,15 @@ impl Member {
         self.changes.promotion == PromotionWrites::EpochSent
     }
 
+    /// Checks whether to turn `super_read_only` on again, which the epoch write of an abandoned promotion turned off. It
+    /// is not repeated after a failure, because repointing the server matters more.
+    pub(super) fn needs_super_read_only(&self) -> bool {
+        let half_open = |probe: &Observation| {
+            probe.identity.version.has_super_read_only() && probe.settings.read_only && !probe.settings.super_read_only
+        };
+        self.epoch_sent() && self.failures == 0 && self.probe.as_ref().is_some_and(half_open)
+    }
+
     /// Checks whether the last connection attempt was refused.
     pub(super) fn is_down(&self) -> bool {
         self.error.as_ref().is_some_and(|error| error.server_down)

@@ -73,7 +73,7 @@ impl Machine {
         let acks = self.semi_sync_setting(addr);
         let undrained = member.probe.as_ref().is_some_and(Observation::moves_undrained);
         let waits = member.probe.as_ref().filter(|probe| source_side_on(probe)).map(source_side_off);
-        let reopen = member.changes.fenced.then_some(Action::SetReadOnly);
+        let reopen = (member.changes.fenced || member.needs_super_read_only()).then_some(Action::SetReadOnly);
         let drain = if undrained { None } else { self.drain(addr, gate) };
         let drain = drain.filter(|_| holds(Rule::DrainBeforeRepoint)).or_else(|| self.restore_binlog_sync(addr));
         let (action, timeout_ms) = match (drain, waits.or(reopen)) {

@@ -55,6 +55,9 @@ impl Selection {
 
 impl Machine {
     pub(super) fn select_candidate(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if self.roll_back_overdue_switchover(gate, effects) {
+            return;
+        }
         self.record.phase = Phase::Choosing;
         self.readmit_servers_with_epoch_row();
         let replicas = self.stopped_replicas();

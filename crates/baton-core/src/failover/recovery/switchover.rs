@@ -71,9 +71,10 @@ impl Machine {
                 return;
             }
             let replicas_ready = self.prepare_semi_sync_replicas(&candidate, &set, gate, effects);
-            if let Some(action) = self.ack_wait.make_room() {
-                self.act(gate, &candidate, action, ACTION_MS, effects);
-            } else if !caught_up {
+            if !self.prepare_connections(&candidate, gate, effects) {
+                return;
+            }
+            if !caught_up {
                 let wait = Action::WaitApplied { set, wait_ms: RECEIVE_SLICE_MS };
                 self.act(gate, &candidate, wait, RECEIVE_SLICE_MS.saturating_add(ACTION_MS), effects);
             } else if replicas_ready && lease_ms >= MARGIN_MS {

@@ -53,10 +53,11 @@ pub(super) fn after_failover(
         let follows = || !lost || candidate::cannot_follow(seen, primary, &primary.executed).is_none();
         named && expected && seen.channels.is_empty() && !seen.settings.writable() && follows()
     };
-    // An abandoned candidate that was fenced and then repointed still has to leave `offline_mode`.
+    // An abandoned candidate that replicates may still be in `offline_mode`, or wait for ACKs like a primary.
     let runs = |channel: &Channel| follows(channel) && channel.receiver == Receiver::Running;
-    let offline = was_abandoned(record, addr) && seen.settings.offline_mode && seen.channels.iter().any(runs);
-    if *addr == record.old_primary || rejoins(snapshot, seen, (primary_addr, primary)) || left_out() || offline {
+    let hindered = seen.settings.offline_mode || source_side_on(seen);
+    let unfinished = was_abandoned(record, addr) && hindered && seen.channels.iter().any(runs);
+    if *addr == record.old_primary || rejoins(snapshot, seen, (primary_addr, primary)) || left_out() || unfinished {
         return match () {
             () if handling == OldPrimary::Leave => None,
             () if handling == OldPrimary::Fence => None,

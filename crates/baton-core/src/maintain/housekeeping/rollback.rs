@@ -1,0 +1,27 @@
+//! Plans the follow-up of a switchover that was rolled back after its epoch write. The target was down or stuck at that
+//! time, so the rollback could not undo its promotion.
+
+use super::{PlannedAction, failover::after_failover};
+use crate::{
+    failover::recovery::{Phase, Recovery},
+    model::{id::ServerAddr, policy::Policy, snapshot::Snapshot},
+};
+
+/// Returns the actions that make the targets of a rolled-back switchover replicas again. `unresolved` is the newest
+/// recovery of the primary, if it has promoted no server.
+#[doc(hidden)]
+#[must_use]
+pub fn after_rollback(snapshot: &Snapshot, policy: &Policy, unresolved: Option<&Recovery>) -> Vec<PlannedAction> {
+    let rolled_back = |it: &&Recovery| it.phase == Phase::Failed && it.cause.is_switchover() && it.left().count() > 0;
+    let Some(record) = unresolved.filter(rolled_back) else { return Vec::new() };
+    let mut record = record.clone().readdressed(snapshot, policy);
+    let responding = |addr: &ServerAddr| snapshot.servers.get(addr)?.answering();
+    let kept = snapshot.primary.as_ref().filter(|addr| **addr == record.old_primary);
+    let Some(primary) = kept.zip(kept.and_then(responding)).filter(|(_, seen)| seen.settings.writable()) else {
+        return Vec::new();
+    };
+    // For its targets, the switchover is a recovery that abandoned them and chose the old primary.
+    record.new_primary = Some(primary.0.clone());
+    let targets = record.left().filter(|addr| *addr != primary.0 && policy.exclusion_reason(addr).is_none());
+    targets.filter_map(|addr| after_failover(snapshot, policy, &record, (addr, responding(addr)?), primary)).collect()
+}
