@@ -94,7 +94,9 @@ async fn full_primary(name: String) -> anyhow::Result<Report> {
 /// Fills a server's disk after all redo log files have reached their final size. MySQL then does not abort. It waits
 /// for space to write the binary log, retries once a minute, and keeps answering queries.
 async fn fill_with_redo_left(bed: &mut Testbed, index: usize) -> anyhow::Result<()> {
-    let other = ["sh", "-c", "find '{data}/#innodb_redo' -type f ! -size 1024k | wc -l"];
+    let file_kib = bed.server(index).value("SELECT @@innodb_redo_log_capacity DIV 32 DIV 1024").await?;
+    let count_others = format!("find '{{data}}/#innodb_redo' -type f ! -size {file_kib}k | wc -l");
+    let other = ["sh", "-c", &count_others];
     let settled = async |bed: &Testbed| Ok(bed.server(index).run_beside(&other)?.trim() == "0");
     bed.until("all redo log files to reach their final size", TIMEOUT, settled).await?;
     bed.mark_fault("full");
@@ -159,7 +161,8 @@ async fn sets(bed: &Testbed, index: usize) -> anyhow::Result<(String, String)> {
 /// Fills the data disk of server 1. Its relay log is on another disk, so it keeps receiving transactions and sending
 /// ACKs, but its applier cannot commit.
 async fn applier_waits(name: &str, setup: Setup) -> anyhow::Result<Testbed> {
-    let more = vec!["--max-connections=500", "--relay-log=../relay"];
+    // With small redo log files, InnoDB soon needs a new one, and aborts.
+    let more = vec!["--max-connections=500", "--relay-log=../relay", "--innodb-redo-log-capacity=32M"];
     // Use a light load, because the backlog must be applied before the scenario ends.
     let mut bed = Testbed::new(name, Setup { more, writers: 4, rate: 25, ..setup }).await?;
     // Preallocate space. Failing to extend a table causes an immediate error instead of a wait.

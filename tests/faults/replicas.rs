@@ -143,7 +143,7 @@ async fn all_corrupt(name: String) -> anyhow::Result<Report> {
     let (mut bed, missing, reported_ms) = refused(&name).await?;
     let record = bed.records().await?.pop().unwrap_or_default();
     let (message, candidates) = (record["message"].to_string(), record["candidates"].to_string());
-    ensure!(message.contains(&format!(": {missing}\"")), "the message does not list {missing}: {message}");
+    ensure!(message.contains(&format!(": {missing}; ")), "the message does not list {missing}: {message}");
     // A replica is rejected either during candidate selection or after it was chosen.
     let reasons = ["the applier thread stopped with error", "the applier stopped with error"];
     let broken: usize = reasons.into_iter().map(|reason| candidates.matches(reason).count()).sum();

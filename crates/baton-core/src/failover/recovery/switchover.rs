@@ -31,10 +31,12 @@ const CATCH_UP_MS: u64 = 10_000;
 /// Maximum wait for the old primary to block writes, in milliseconds. The server's own timeout is shorter.
 const BLOCK_MS: u64 = 1500;
 /// Remaining leadership required to block writes and, in the next constant, to keep them blocked, in milliseconds. If
-/// the API server becomes unreachable, the leader must still have time to make the old primary writable again. MySQL
-/// may need a second of that to process ACKs from replicas that reconnect.
+/// the API server becomes unreachable, the leader must still have time to make the old primary writable again.
 const BLOCK_LEAD_MS: u64 = 1500;
 const UNBLOCK_LEAD_MS: u64 = 900;
+/// The same with semi-sync. MySQL notices replicas that have reconnected only once a second, counted from when they
+/// left. They must be back before the first of these times, because leadership may end before the second.
+const UNBLOCK_LEAD_SEMI_SYNC_MS: u64 = 1300;
 /// Time that stopping the receivers may take before the read-only old primary is also fenced directly, in milliseconds.
 const DIRECT_FENCE_DELAY_MS: u64 = 500;
 
@@ -355,7 +357,8 @@ impl Machine {
             let behind = "the candidate or its semi-sync replicas did not catch up with the primary in time";
             return Some(format!("{behind}; writes were not blocked"));
         }
-        if forced.blocked_since.is_some() && gate.remaining_ms() < UNBLOCK_LEAD_MS {
+        let lead_ms = if self.record.wait_count > 0 { UNBLOCK_LEAD_SEMI_SYNC_MS } else { UNBLOCK_LEAD_MS };
+        if forced.blocked_since.is_some() && gate.remaining_ms() < lead_ms {
             return Some(
                 "the API server did not renew the operator's Lease in time while writes were blocked".to_owned(),
             );
