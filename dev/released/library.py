@@ -27,16 +27,16 @@ def load(files: list[str]) -> tuple[Json, str]:
     crates = [json.loads(Path(file).read_text(encoding="utf-8")) for file in files]
     index: Json = {}
     names = [crate["index"][str(crate["root"])]["name"] for crate in crates]
-    for name, crate in zip(names, crates):
+    for name, crate in zip(names, crates, strict=True):
         # Each crate numbers its items itself. An item that another crate can refer to is identified by its path.
         known = {number: f"{item['kind']} {'::'.join(item['path'])}" for number, item in crate["paths"].items()}
-        for item in crate["index"].values():
-            item = renumbered(item, "", name, known)
-            index[item["id"]] = item
+        for original in crate["index"].values():
+            item = {field: renumbered(value, field, name, known) for field, value in original.items()}
+            index[str(item["id"])] = item
     return index, f"module {names[0]}"
 
 
-def renumbered(value: Any, key: str, crate: str, known: dict[str, str]) -> Any:
+def renumbered(value: object, key: str, crate: str, known: dict[str, str]) -> object:
     """Returns a copy of `value` with IDs that are unique among all crates."""
     if isinstance(value, dict):
         return {name: renumbered(part, name, crate, known) for name, part in value.items()}

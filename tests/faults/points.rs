@@ -120,7 +120,7 @@ pub const EFFECTS: [(&str, At); 62] = [
     ("RestoreBinlogSync", At::In(Situation::Backlog)),
     ("AdoptOwnTransactions", At::Never("follows a second fault; the simulation interrupts it")),
     ("SkipOwnDuplicate", At::NotAsked),
-    ("DiscardRelayLog", At::NotAsked),
+    ("DiscardRelayLog", At::Never("only a guided recovery uses it; tests/operator/recover.rs runs that")),
 ];
 
 /// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long

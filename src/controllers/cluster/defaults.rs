@@ -101,6 +101,11 @@ pub fn patch(metadata: &ObjectMeta, spec: &Value) -> Option<Value> {
     due.then(|| json!({ "metadata": { "annotations": { ANNOTATION: list } }, "spec": changes }))
 }
 
+/// Checks whether the stored defaults are the only change to the spec since the cluster was created.
+pub(super) fn is_only_change(metadata: &ObjectMeta) -> bool {
+    metadata.generation == Some(2) && annotation(metadata, ANNOTATION).is_some()
+}
+
 fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }
@@ -157,6 +162,19 @@ mod tests {
         patched(
             json!({ "metadata": {}, "spec": { "servers": [{ "host": "db" }], "failover": { "rebuild": "Never" } } }),
         )
+    }
+
+    #[test]
+    fn new_cluster_still_counts_as_managed_after_its_defaults_are_stored() {
+        let managed = |generation| {
+            let mut object = existing();
+            let ready = json!({ "type": "Ready", "status": "True", "reason": "Healthy", "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z" });
+            object["metadata"]["generation"] = json!(generation);
+            object["status"] = json!({ "observedGeneration": 1, "conditions": [ready] });
+            super::super::status::is_managed(&serde_json::from_value(object).unwrap())
+        };
+        assert_eq!([managed(2), managed(3)], [Some(true), None]);
     }
 
     #[test]

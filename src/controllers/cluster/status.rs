@@ -143,7 +143,8 @@ pub(crate) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
     let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
         return Some(false);
     };
-    let current = status.observed_generation == cluster.metadata.generation;
+    let only_defaulted = status.observed_generation == Some(1) && super::defaults::is_only_change(&cluster.metadata);
+    let current = status.observed_generation == cluster.metadata.generation || only_defaulted;
     current.then(|| status.conditions.iter().all(|condition| condition.reason != NOT_SERVED))
 }
 
