@@ -160,6 +160,8 @@ fn saturate_cores(load: Load) -> anyhow::Result<Vec<Process>> {
 async fn use_up_connections(bed: &Testbed) -> anyhow::Result<Vec<Conn>> {
     let mut idle = Vec::new();
     for server in &bed.topology.servers {
+        // An earlier recovery may have raised the limit.
+        server.query(&format!("SET GLOBAL max_connections = {}", MAX_CONNECTIONS.1)).await?;
         for opened in 0.. {
             ensure!(opened <= MAX_CONNECTIONS.1, "{} accepts more than max_connections", server.addr());
             match server.connect(Account::App).await {

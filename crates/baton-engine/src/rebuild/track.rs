@@ -259,10 +259,11 @@ impl<P: RebuildPort> Controller<P> {
         }
     }
 
-    /// Checks whether the clone that the server reports began after this process had started its own.
+    /// Checks whether the clone that the server reports began after this process had started its own. The two clocks may
+    /// drift apart, and an earlier clone began more than [`IDLE_MS`] before.
     fn reports_own_clone(&self, probes: &Probes) -> bool {
         let both = self.clone.as_ref().zip(probes.clone_status.as_ref());
-        both.is_some_and(|(own, reported)| reported.took_ms <= self.elapsed_ms(own.started))
+        both.is_some_and(|(own, reported)| reported.took_ms <= self.elapsed_ms(own.started).saturating_add(IDLE_MS))
     }
 
     /// Ends a rebuild for which no clone has been running for [`IDLE_MS`]. `interrupted` is the reason that the server
