@@ -64,7 +64,8 @@ impl Durability {
         match source {
             Some(Some(source)) if source.enabled && source.active && source.wait_count > 0 => Self {
                 unknown_ackers: unknown_ackers(&source, &known, counted.count(), |named| {
-                    lost.iter().any(|addr| former_uuid(snapshot, addr) == Some(named))
+                    ackers.iter().any(|addr| snapshot.last(addr).is_some_and(|seen| seen.identity.uuid == named))
+                        || lost.iter().any(|addr| former_uuid(snapshot, addr) == Some(named))
                         || at.is_some_and(|at| has_disabled_semi_sync(snapshot, &known, named, at))
                 }),
                 wait_count: snapshot.ledger.acks(primary).map_or(source.wait_count, |acks| acks.min(source.wait_count)),
@@ -73,7 +74,9 @@ impl Durability {
                 ..Self::default()
             },
             None if !ackers.is_empty() => {
-                let unseen = |(addr, state): &(&ServerAddr, &ServerState)| *addr != primary && state.last.is_none();
+                let unseen = |(addr, state): &(&ServerAddr, &ServerState)| {
+                    *addr != primary && state.last.is_none() && !ackers.contains(*addr)
+                };
                 let unseen = snapshot.servers.iter().filter(unseen).count();
                 Self { ackers, unknown_ackers: count(unseen), wait_count: 1, ..Self::default() }
             }
@@ -110,9 +113,10 @@ impl Durability {
     #[must_use]
     pub fn without(mut self, gone: &[ServerAddr], snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let gone: BTreeSet<_> = gone.iter().filter(|addr| *addr != primary).collect();
-        // If the primary was never probed, every other unprobed server was counted as an unknown semi-sync replica.
+        // If the primary was never probed, every other unprobed server was counted as a semi-sync replica, known or not.
         let unseen = gone
             .iter()
+            .filter(|addr| !self.ackers.contains(**addr))
             .filter(|addr| snapshot.last(addr).is_none() && confirming_settings(snapshot, primary).is_none());
         let unseen = count(unseen.count());
         let (lost, left): (BTreeSet<_>, BTreeSet<_>) = self.ackers.into_iter().partition(|addr| gone.contains(addr));

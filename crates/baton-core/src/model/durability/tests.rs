@@ -133,6 +133,36 @@ fn wait_count_of_a_read_only_primary_comes_from_the_persisted_membership() {
     assert_eq!((found.wait_count, found.lossless, found.fence_needs()), (1, false, 2));
 }
 
+/// Two replicas whose membership is persisted.
+fn persisted() -> Cluster {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    let ackers = ["r1", "r2"].map(addr).into();
+    cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    cluster
+}
+
+/// A recovery has already removed the channel of `r1`.
+#[test]
+fn persisted_replica_that_the_primary_listed_counts_once() {
+    let mut cluster = persisted();
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3].map(uuid).into());
+    cluster.server("r1").observation.channels.clear();
+    assert_eq!(Durability::found(&cluster.look(), &addr("p")).fence_needs(), 2);
+}
+
+#[test]
+fn persisted_replica_that_was_never_probed_counts_once() {
+    let mut cluster = persisted();
+    for name in ["p", "r1", "r2"] {
+        cluster.fail(name, FailureKind::Refused);
+    }
+    let snapshot = cluster.look();
+    let found = Durability::found(&snapshot, &addr("p"));
+    assert_eq!(found.fence_needs(), 2);
+    assert_eq!(found.without(&[addr("r2")], &snapshot, &addr("p")).fence_needs(), 1);
+}
+
 /// A replica with a new disk has no replication channel either. The operator remembers that it was a semi-sync replica.
 #[test]
 fn replica_that_lost_its_data_and_channel_still_counts_in_n() {
