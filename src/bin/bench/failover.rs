@@ -43,7 +43,6 @@ pub(crate) async fn measure(
 ) -> anyhow::Result<()> {
     for manager in (0..settings.runs).flat_map(|_| settings.managers()) {
         let run = match &manager {
-            Manager::Baseline(_) if !scenario.baseline => continue,
             Manager::Orchestrator(_) if scenario.like != Some(scenario.name) => continue,
             Manager::Baton(program) | Manager::Baseline(program) => {
                 let _operator = manager::operator(program, NAME, &[])?;

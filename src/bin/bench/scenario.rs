@@ -28,8 +28,6 @@ pub(crate) struct Scenario {
     pub(crate) tuned_service: bool,
     /// The case whose result for orchestrator this one is compared with.
     pub(crate) like: Option<&'static str>,
-    /// Whether the baseline runs too.
-    pub(crate) baseline: bool,
 }
 
 pub(crate) const KILL: Scenario = Scenario {
@@ -42,16 +40,9 @@ pub(crate) const KILL: Scenario = Scenario {
     heartbeat: false,
     tuned_service: false,
     like: Some("kill"),
-    baseline: false,
 };
-const FREEZE: Scenario = Scenario {
-    name: "freeze",
-    label: "Primary frozen",
-    fault: Fault::Stop,
-    like: Some("freeze"),
-    baseline: true,
-    ..KILL
-};
+const FREEZE: Scenario =
+    Scenario { name: "freeze", label: "Primary frozen", fault: Fault::Stop, like: Some("freeze"), ..KILL };
 const CUT: Scenario = Scenario { name: "cut", label: "Primary cut off", fault: Fault::Cut, like: Some("cut"), ..KILL };
 const TUNED: Scenario = Scenario { fast: true, tuned_service: true, ..KILL };
 
@@ -66,24 +57,11 @@ pub(crate) const SCENARIOS: [Scenario; 11] = [
         like: Some("saturated"),
         ..KILL
     },
-    Scenario {
-        name: "backlog",
-        label: "Primary killed, backlog",
-        load: Load::Backlog,
-        like: None,
-        baseline: true,
-        ..KILL
-    },
+    Scenario { name: "backlog", label: "Primary killed, backlog", load: Load::Backlog, like: None, ..KILL },
     FREEZE,
     Scenario { name: "freeze-tuned", label: "Primary frozen, tuned", fault: FREEZE.fault, like: FREEZE.like, ..TUNED },
     CUT,
-    Scenario {
-        name: "cut-heartbeat",
-        label: "Primary cut off, heartbeat of 1 s",
-        heartbeat: true,
-        baseline: true,
-        ..CUT
-    },
+    Scenario { name: "cut-heartbeat", label: "Primary cut off, heartbeat of 1 s", heartbeat: true, ..CUT },
     Scenario { name: "cut-tuned", label: "Primary cut off, tuned", fault: CUT.fault, like: CUT.like, ..TUNED },
     Scenario { name: "switchover", label: "Switchover, tuned", fault: Fault::Switchover, like: None, ..TUNED },
 ];
