@@ -362,7 +362,11 @@ fn ready(snapshot: &Snapshot, writable: &ConditionValue, analyses: &[Analysis]) 
     }
     let describe = |analysis: &Analysis| format!("{}: {}", analysis.server, analysis.code.description());
     let broken = analyses.iter().find(|analysis| !analysis.structure);
+    let split = analyses.iter().find(|analysis| analysis.code == Code::SplitBrainSuspected);
     match (writable.value, broken, analyses.first()) {
+        (Some(true), ..) if let Some(split) = split => {
+            ConditionValue::new(Some(false), split.code.name(), describe(split))
+        }
         (Some(true), Some(broken), _) => {
             ConditionValue::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), describe(broken)))
         }

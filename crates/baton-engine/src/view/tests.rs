@@ -53,6 +53,22 @@ fn status_does_not_change_with_time_or_transactions() {
 }
 
 #[test]
+fn cluster_with_a_split_brain_is_not_ready() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.look();
+    cluster.snapshot.primary = Some(addr("p"));
+    cluster.server("p").observation.executed = transactions(1, 105);
+    let other = &mut cluster.server("r1").observation;
+    (other.settings.read_only, other.settings.super_read_only) = (false, false);
+    other.channels.clear();
+    other.executed = other.executed.union(&transactions(2, 3));
+    cluster.look();
+    cluster.advance(1000);
+    let ready = status(&cluster.look(), &policy()).ready;
+    assert_eq!((ready.value, ready.reason), (Some(false), "SplitBrainSuspected"), "{ready:?}");
+}
+
+#[test]
 fn expected_failover_time_grows_while_the_candidate_applies_nothing() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.look();

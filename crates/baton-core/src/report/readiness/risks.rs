@@ -72,8 +72,14 @@ impl Plan<'_> {
 
     /// Reports a loss that is certain and keeps growing, unless the user has accepted any loss.
     fn stale(&self) -> Option<String> {
-        let ((chosen, seen), (_, old)) = (self.chosen, self.old?);
-        let stopped = |it: &Channel| it.receiver == Receiver::Stopped;
+        let ((chosen, seen), (primary, old)) = (self.chosen, self.old?);
+        // Every receiver fails to reconnect to a primary that is down.
+        let responds = self.snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+        let stopped = |it: &Channel| match it.receiver {
+            Receiver::Running => false,
+            Receiver::Stopped => true,
+            Receiver::Connecting => responds && it.receiver_error.is_some(),
+        };
         let accepted = self.policy.failover.data_loss == Some(DataLoss::Accept);
         (!accepted && seen.channels.iter().all(stopped) && !self.set.contains(&old.executed)).then(|| {
             format!(

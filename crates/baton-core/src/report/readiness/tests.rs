@@ -86,6 +86,16 @@ fn only_candidate_that_has_stopped_receiving_is_reported_as_stale() {
 }
 
 #[test]
+fn only_candidate_that_cannot_reconnect_to_a_live_primary_is_not_ready() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("r2").observation.settings.log_bin = false;
+    cluster.lose_source("r1");
+    cluster.server("p").observation.executed = transactions(1, 105);
+    let found = assess_now(&mut cluster, &policy());
+    assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");
+}
+
+#[test]
 fn relay_log_backlog_prevents_readiness_only_with_relay_log_refuse() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let seen = &mut cluster.server("r1").observation;
