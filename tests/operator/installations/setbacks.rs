@@ -136,7 +136,22 @@ async fn switchover_whose_target_dies_with_its_epoch_row_is_rolled_back() {
     assert_never_quarantined(&site);
 }
 
-/// MySQL 5.7 does not show who holds the lock, so the epoch write keeps timing out.
+/// MySQL 5.7 does not show who holds the lock.
+#[tokio::test]
+async fn failover_chooses_another_replica_if_it_cannot_unlock_the_epoch_table() {
+    let mut site = Site::start("locked-epoch-57", three(Series::Mysql57, &[])).await;
+    site.ready(site.preferring(1)).await;
+    site.replicated(0, &[1, 2]).await;
+    let dump = site.session(1, "LOCK TABLES baton.epoch READ").await;
+
+    assert_eq!(site.fail_over(0).await, 2);
+
+    drop(dump);
+    site.replicated(2, &[1]).await;
+    assert_never_quarantined(&site);
+}
+
+/// MySQL 5.7 does not show who holds the lock, so the epoch write keeps failing.
 #[tokio::test]
 async fn switchover_whose_epoch_write_keeps_failing_is_rolled_back() {
     let site = Site::start("stuck-epoch", semi_sync(Series::Mysql57, &[])).await;

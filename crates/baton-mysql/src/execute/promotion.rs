@@ -271,8 +271,8 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Executes the statements that write the epoch row, and kills them if they wait for a global read lock, such as a
-    /// backup holds. Before MySQL 8.0 and on MariaDB, such a lock cannot be detected in any other way.
+    /// Executes the statements that write the epoch row, and kills them if they wait for a lock that Baton cannot end,
+    /// such as a backup holds. Before MySQL 8.0 and on MariaDB, such a lock cannot be detected in any other way.
     async fn write_unless_locked(
         &mut self,
         writer: &mut Session,
@@ -286,15 +286,21 @@ impl ActionContext<'_> {
                 return written.map_err(classify_epoch_error);
             }
             let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
-            let waits =
-                rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
-            if let Some(lock @ Lock::GlobalRead(_)) = waits {
-                self.kill(&[id]).await?;
-                return Err(Failed::Locked(self.main.cache.lock().unwrap_or(lock)));
-            }
-            if waits == Some(Lock::Table) && self.version().shows_locks() {
-                self.kill_epoch_lock_holders().await?;
-            }
+            let Some(process) = rows.iter().filter_map(Process::read).find(|process| process.id == id) else {
+                continue;
+            };
+            let lock = match process.waits_for() {
+                Some(Lock::Table) if self.version().shows_locks() => {
+                    self.kill_epoch_lock_holders().await?;
+                    continue;
+                }
+                // An earlier attempt that waits for a semi-sync ACK can block CREATE TABLE, but not INSERT.
+                Some(Lock::Table) if process.inserts() => Lock::Table,
+                Some(lock @ Lock::GlobalRead(_)) => self.main.cache.lock().unwrap_or(lock),
+                _ => continue,
+            };
+            self.kill(&[id]).await?;
+            return Err(Failed::Locked(lock));
         }
     }
 

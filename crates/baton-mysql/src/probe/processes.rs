@@ -59,6 +59,11 @@ impl Process {
         })
     }
 
+    /// Returns whether this thread runs an `INSERT`.
+    pub(crate) fn inserts(&self) -> bool {
+        self.info.trim_start().starts_with("INSERT")
+    }
+
     /// Returns whether this is a binlog dump thread, which serves a replica or another binlog reader.
     pub(crate) fn dumps(&self) -> bool {
         self.command.starts_with("Binlog Dump")

@@ -259,8 +259,8 @@ impl Machine {
                  {lost} of them lost data, so confirmed writes may be missing"
             ),
             None => format!(
-                "{stopped} of the {needs} replicas needed to fence the old primary have stopped replicating; bring the \
-                 others back, or declare them lost with `kubectl baton failover --gone`"
+                "{stopped} of the {needs} replicas needed to fence the old primary have stopped replicating; Baton \
+                 waits for the others; only if they are lost for good, use `kubectl baton failover --gone`"
             ),
         };
         let reason = match self.old_lost_transactions() {

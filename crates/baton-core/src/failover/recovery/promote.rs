@@ -14,7 +14,7 @@ use crate::{
         action::{Action, ActionError},
         durability::source_side_on,
         id::ServerAddr,
-        observation::{Channel, Observation},
+        observation::{Channel, Lock, Observation},
         time::Mono,
     },
     rules::{Rule, holds},
@@ -331,7 +331,9 @@ impl Machine {
             let others = self.members.iter_mut().filter(|(addr, _)| **addr != new_primary);
             others.for_each(|(_, member)| member.failures = 0);
         }
-        let locked = matches!(error, ActionError::Locked { .. })
+        // A switchover waits for a table lock, and is rolled back if that lasts.
+        let leaves = |lock: &Lock| *lock != Lock::Table || !self.record.cause.is_switchover();
+        let locked = matches!(error, ActionError::Locked { lock, .. } if leaves(lock))
             && self.equivalent_candidates(&new_primary).any(|probe| probe.setup.lock.is_none());
         if error.found_no_process() || locked || !keep {
             match transient {

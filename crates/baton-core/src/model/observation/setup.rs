@@ -222,10 +222,7 @@ impl fmt::Display for Lock {
             Self::Instance(id) => {
                 write!(f, "connection {id} holds LOCK INSTANCE FOR BACKUP; wait until it is released, or run KILL {id}")
             }
-            Self::Table => f.write_str(
-                "the applier thread waits for a table metadata lock; find the session that holds it with SHOW \
-                 PROCESSLIST",
-            ),
+            Self::Table => f.write_str("a session holds a table metadata lock; find it with SHOW PROCESSLIST"),
         }
     }
 }
