@@ -40,7 +40,7 @@ test-faults: ## Inject faults into real servers, all or FAULTS=F01,F05, each TIM
 	BATON_TIMES=$(or $(TIMES),1) dev/faults.sh $(FAULTS)
 
 test-overload: ## Switch over and kill the primary TIMES=50 each, on a quiet and an overloaded machine (hours; root)
-	BATON_TIMES=$(or $(TIMES),50) dev/faults.sh "" overload_only_slows_recoveries_down
+	BATON_TIMES=$(or $(TIMES),50) dev/faults.sh "$(FAULTS)" overload_only_slows_recoveries_down
 
 soak: ## Check that harmless disturbances cause no failover, for HOURS, 1 by default (root)
 	dev/soak.sh $(or $(HOURS),1)
@@ -54,7 +54,7 @@ doc: ## Build the API documentation into target/doc
 fmt: ## Format the code
 	cargo fmt
 
-bench: ## Measure failovers and monitoring with default and tuned settings, beside ORCHESTRATOR=PROGRAM (20 minutes; root)
+bench: ## Measure failovers and monitoring with default and tuned settings, beside ORCHESTRATOR=PROGRAM (25 minutes; root)
 	dev/bench.sh $(ARGS)
 
 bench-failover: ## Measure failovers as writers see them (minutes; root)

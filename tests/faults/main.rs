@@ -98,12 +98,14 @@ async fn every_fault_is_survived() {
 }
 
 /// Runs `BATON_TIMES` switchovers and as many kills of the primary, 50 by default, on a quiet and on an overloaded machine.
+/// `BATON_FAULTS` selects series by name, such as `kill-overload`, or by the part before the dash.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes hours: make test-overload"]
 async fn overload_only_slows_recoveries_down() {
     let times = std::env::var("BATON_TIMES").ok().map_or(50, |times| times.parse().expect("BATON_TIMES is a number"));
     assert!(times > 0, "BATON_TIMES must be at least 1");
-    overload::run(times).await;
+    let wanted = std::env::var("BATON_FAULTS").unwrap_or_default();
+    overload::run(|name| scenario::wants(&wanted, name), times).await;
 }
 
 /// Runs the soak test for `BATON_SOAK_HOURS` hours. `BATON_SEED` determines the sequence of faults.

@@ -50,11 +50,11 @@ struct Round {
     quarantined: bool,
 }
 
-/// Runs `times` rounds of each fault, first quietly and then under overload. Panics if any round failed.
-pub async fn run(times: usize) {
+/// Runs `times` rounds of each wanted series, first quietly and then under overload. Panics if any round failed.
+pub async fn run(wanted: impl Fn(&str) -> bool, times: usize) {
     let (mut table, mut failed) = (Vec::new(), Vec::new());
     for fault in [Fault::Switchover, Fault::Kill] {
-        for load in [Load::Quiet, Load::Overload] {
+        for load in [Load::Quiet, Load::Overload].into_iter().filter(|load| wanted(&series_name(fault, *load))) {
             let pauses = series(fault, load, times, &mut failed).await;
             let passed = pauses.len();
             let figures = Sample::of(pauses).map_or_else(
@@ -64,16 +64,21 @@ pub async fn run(times: usize) {
             table.push(format!("| {fault:?} | {load:?} | {passed} of {times} | {figures} |"));
         }
     }
+    assert!(!table.is_empty(), "no series has that name");
     println!("\n| fault | machine | passed | write pause p50 ms | p99 ms | max ms |");
     println!("| --- | --- | --- | --- | --- | --- |\n{}", table.join("\n"));
     assert!(failed.is_empty(), "failed: {}", failed.join(", "));
+}
+
+fn series_name(fault: Fault, load: Load) -> String {
+    format!("{fault:?}-{load:?}").to_lowercase()
 }
 
 /// Returns the write pauses of the rounds that passed, and adds the names of the others to `failed`.
 async fn series(fault: Fault, load: Load, times: usize, failed: &mut Vec<String>) -> Vec<f64> {
     let (mut pauses, mut kept) = (Vec::new(), None);
     for number in 1..=times {
-        let name = format!("{fault:?}-{load:?}-{number}").to_lowercase();
+        let name = format!("{}-{number}", series_name(fault, load));
         let attempt = async {
             let mut bed = match kept.take() {
                 Some(bed) => bed,
