@@ -106,6 +106,7 @@ pub(super) fn validate(config: &Config) -> Result<Config, Problem> {
 /// Combines Baton's defaults, the inherited options and the user's options.
 pub(super) fn merge(inherited: &Config, config: &Config) -> Config {
     let mut merged: Config = DEFAULTS.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    merged.retain(|name, _| !config.contains_key(strict(name)));
     merged.extend(inherited.clone());
     // The inherited collation is valid only for the inherited character set.
     if config.get(CHARACTER_SET).is_some_and(|set| inherited.get(CHARACTER_SET) != Some(set)) {

@@ -32,6 +32,8 @@ pub const FIXED: &[(&str, &str)] = &[
 /// Options that a user's `config` may override.
 pub const DEFAULTS: &[(&str, &str)] = &[
     ("character_set_server", "utf8mb4"),
+    // Without it, creating a trigger or a function needs SUPER. Row-based replication never runs them on a replica.
+    ("loose_log_bin_trust_function_creators", "ON"),
     ("max_binlog_size", "134217728"),
     ("max_connect_errors", "1000000"),
     ("mysqlx", "OFF"),
@@ -103,6 +105,21 @@ const RESERVED: &[&str] = &[
     "version",
 ];
 
+/// The values in effect of some [`RESERVED`] options, and of the former names of some [`FIXED`] ones.
+const IMPLIED: &[(&str, &str)] = &[
+    ("bind_address", "*"),
+    ("binlog_format", "ROW"),
+    ("default_storage_engine", "InnoDB"),
+    ("expire_logs_days", "0"),
+    ("innodb_force_recovery", "0"),
+    ("log_bin", "ON"),
+    ("log_slave_updates", "ON"),
+    ("read_only", "ON"),
+    ("relay_log_purge", "ON"),
+    ("skip_slave_start", "ON"),
+    ("slave_preserve_commit_order", "ON"),
+];
+
 /// Prefixes with which MySQL accepts another spelling of an option.
 const MODIFIERS: [&str; 5] = ["loose_", "skip_", "disable_", "enable_", "maximum_"];
 
@@ -113,27 +130,34 @@ const CHUNK: u64 = 128 << 20;
 const OVERHEAD: u64 = 512 << 20;
 const VALUE_LEN_MAX: usize = 4096;
 
-/// Normalizes and checks a user's options, and adds a buffer pool size that fits `memory` bytes.
+/// Normalizes and checks a user's options, and adds a buffer pool size that fits `memory` bytes. Omits a reserved option
+/// that repeats Baton's value.
 ///
 /// # Errors
-/// An option is reserved, given twice, or has a malformed name or value.
+/// Options are reserved, given twice, or have a malformed name or value. The error names all of them.
 pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Option<u64>) -> Result<Config, Problem> {
-    let mut config = Config::new();
+    let (mut config, mut reserved, mut errors) = (Config::new(), Vec::new(), Vec::new());
     for (written, value) in given {
         let name = written.to_ascii_lowercase().replace('-', "_");
-        let invalid = |why: &str| Problem::new(Cause::InvalidConfig, format!("spec.instances.config.{written} {why}"));
+        let mut invalid = |why: &str| errors.push(format!("spec.instances.config.{written} {why}"));
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
-            return Err(invalid("is not the name of a MySQL option"));
+            invalid("is not the name of a MySQL option");
+        } else if is_reserved(&name) {
+            reserved.extend((!is_in_effect(&name, &value)).then_some(written));
+        } else if value.len() > VALUE_LEN_MAX || value.chars().any(char::is_control) {
+            invalid("must be one line of at most 4096 bytes");
+        } else if config.insert(name, value).is_some() {
+            invalid("is set twice; dashes and underscores in option names are equivalent");
         }
-        if is_reserved(&name) {
-            return Err(invalid("cannot be set, because Baton manages this option or depends on its value"));
-        }
-        if value.len() > VALUE_LEN_MAX || value.chars().any(char::is_control) {
-            return Err(invalid("must be one line of at most 4096 bytes"));
-        }
-        if config.insert(name, value).is_some() {
-            return Err(invalid("is set twice; dashes and underscores in option names are equivalent"));
-        }
+    }
+    if !reserved.is_empty() {
+        let what =
+            if reserved.len() == 1 { "this option or depends on its value" } else { "them or depends on their values" };
+        errors
+            .push(format!("spec.instances.config.{} cannot be set, because Baton manages {what}", reserved.join(", ")));
+    }
+    if !errors.is_empty() {
+        return Err(Problem::new(Cause::InvalidConfig, errors.join("; ")));
     }
     if let Some(size) = memory.and_then(buffer_pool) {
         config.entry(BUFFER_POOL.to_owned()).or_insert_with(|| size.to_string());
@@ -145,6 +169,17 @@ fn is_reserved(name: &str) -> bool {
     let matches = |entry: &&str| name == *entry || entry.ends_with('_') && name.starts_with(entry);
     let unmodified = MODIFIERS.iter().find_map(|prefix| name.strip_prefix(prefix));
     FIXED.iter().any(|(fixed, _)| *fixed == name) || RESERVED.iter().any(matches) || unmodified.is_some_and(is_reserved)
+}
+
+/// Checks whether a reserved option has this value anyway.
+fn is_in_effect(name: &str, value: &str) -> bool {
+    let canonical = |value: &str| match value.to_ascii_uppercase().as_str() {
+        "1" | "TRUE" => "ON".to_owned(),
+        "0" | "FALSE" => "OFF".to_owned(),
+        upper => upper.to_owned(),
+    };
+    let name = name.strip_prefix("loose_").unwrap_or(name);
+    FIXED.iter().chain(IMPLIED).any(|(known, own)| *known == name && canonical(own) == canonical(value))
 }
 
 /// Returns 70 % of the memory beyond [`OVERHEAD`], or `None` if that is not more than MySQL's default.
@@ -186,6 +221,18 @@ mod tests {
         }
         assert!(
             validated(&[("ssl_cipher", "x"), ("plugin_load_add", "x.so"), ("log_error_verbosity", "3")], None).is_ok()
+        );
+    }
+
+    #[test]
+    fn own_values_are_accepted_and_all_conflicts_are_named() {
+        let own = [("binlog-format", "row"), ("gtid_mode", "ON"), ("log_slave_updates", "1"), ("sync_binlog", "1")];
+        assert_eq!(validated(&own, None), Ok(Config::new()));
+        let other = [("binlog_format", "MIXED"), ("gtid_mode", "ON"), ("a b", "1"), ("server-id", "1")];
+        let message = validated(&other, None).unwrap_err().message;
+        assert!(
+            message.contains("binlog_format, server-id cannot be set") && message.contains("a b is not"),
+            "{message}"
         );
     }
 
