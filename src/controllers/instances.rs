@@ -8,6 +8,7 @@
 //! ```
 
 mod accounts;
+mod admission;
 mod binary_logs;
 pub(super) mod certificates;
 pub(super) mod containers;
@@ -27,6 +28,7 @@ mod status;
 mod steps;
 mod support;
 mod switchover;
+mod template;
 mod upkeep;
 mod warnings;
 

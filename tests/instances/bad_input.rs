@@ -39,6 +39,7 @@ fn bad_input_is_reported_while_the_cluster_keeps_working() {
     cluster.wait_for_no_other_claims();
     used_up_quota(&cluster);
     impossible_counts(&cluster);
+    template_that_is_not_admitted(&cluster);
     assert_eq!(cluster.processes(), processes, "no server may have restarted");
 
     setting_that_does_not_start(&cluster);
@@ -64,6 +65,19 @@ fn used_up_quota(cluster: &Cluster) {
     cluster.scale(3);
     cluster.settle();
     cluster.kubectl(&["delete", "quota", "claims"]);
+}
+
+fn template_that_is_not_admitted(cluster: &Cluster) {
+    cluster.case("a PodTemplate whose pods the API server refuses");
+    let spec = json!({ "containers": [{ "name": "mysql", "image": "unused" }], "priorityClassName": "missing" });
+    let metadata = json!({ "name": "pods" });
+    cluster.apply(
+        &json!({ "apiVersion": "v1", "kind": "PodTemplate", "metadata": metadata, "template": { "spec": spec } }),
+    );
+    cluster.change(&json!({ "podTemplateName": "pods" }));
+    assert_reported(cluster, "RequestRejected", "PriorityClass");
+    cluster.change(&json!({ "podTemplateName": null }));
+    cluster.settle();
 }
 
 fn impossible_counts(cluster: &Cluster) {

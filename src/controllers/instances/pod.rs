@@ -3,14 +3,14 @@
 use k8s_openapi::{
     api::core::v1::{
         Affinity, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, LocalObjectReference,
-        ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity,
-        PodSecurityContext, PodSpec, PodTemplateSpec, Probe, Volume, WeightedPodAffinityTerm,
+        ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity, PodSpec,
+        PodTemplateSpec, Probe, Volume, WeightedPodAffinityTerm,
     },
     apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
 use serde_json::json;
 
-use super::{InstanceSettings, containers, members, objects, restore, spec::Cluster};
+use super::{InstanceSettings, containers, members, objects, restore, spec::Cluster, template};
 use crate::{
     api::{
         LABEL_CLUSTER, LABEL_ON_DELETION,
@@ -68,11 +68,14 @@ impl<'a> PodBuilder<'a> {
 
         let mut spec = self.spec(self.server(number));
         let claim = PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None };
-        spec.volumes.get_or_insert_default().extend([
-            Volume { name: "data".to_owned(), persistent_volume_claim: Some(claim), ..Volume::default() },
-            secret_volume("server-tls", &names::server_secret(cluster)),
-            secret_volume("manager-tls", &names::manager_secret(cluster)),
-        ]);
+        template::add_volumes(
+            spec.volumes.get_or_insert_default(),
+            [
+                Volume { name: "data".to_owned(), persistent_volume_claim: Some(claim), ..Volume::default() },
+                secret_volume("server-tls", &names::server_secret(cluster)),
+                secret_volume("manager-tls", &names::manager_secret(cluster)),
+            ],
+        );
         restore::prepare_pod(self.cluster, &name, &mut metadata, &mut spec);
         spec.hostname = Some(name);
         spec.subdomain = Some(names::instances_service(cluster));
@@ -88,6 +91,8 @@ impl<'a> PodBuilder<'a> {
         let mut metadata = objects::metadata(self.cluster, &check_name(self.cluster, self.revision));
         let labels = [(LABEL_CLUSTER, &self.cluster.key.name), (LABEL_CHECK, &self.revision.name)];
         metadata.labels = Some(labels.map(|(key, value)| (key.to_owned(), value.clone())).into());
+        // An admission policy may require the template's labels and annotations.
+        let metadata = self.metadata(metadata);
         let mut mysql = self.mysql("check");
         mysql.resources = Some(containers::small_resources());
         let mut spec = self.spec(mysql);
@@ -118,14 +123,13 @@ impl<'a> PodBuilder<'a> {
         spec.init_containers
             .get_or_insert_default()
             .insert(0, containers::installer(self.settings, &self.revision.resources));
-        spec.volumes.get_or_insert_default().extend(containers::volumes());
+        template::add_volumes(spec.volumes.get_or_insert_default(), containers::volumes());
         let secrets = self.settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
         spec.image_pull_secrets.get_or_insert_default().extend(secrets);
         spec.automount_service_account_token.get_or_insert(false);
         spec.enable_service_links.get_or_insert(false);
-        // The API server fills in an empty security context in a PodTemplate.
-        let given = spec.security_context.take().filter(|context| *context != PodSecurityContext::default());
-        spec.security_context = given.or_else(|| Some(containers::pod_context(self.settings)));
+        let given = spec.security_context.take();
+        spec.security_context = Some(template::pod_context(containers::pod_context(self.settings), given));
         spec
     }
 
@@ -157,12 +161,12 @@ impl<'a> PodBuilder<'a> {
         Container {
             name: names::CONTAINER.to_owned(),
             image: Some(self.revision.image.clone()),
-            image_pull_policy: given.image_pull_policy,
+            image_pull_policy: template::pull_policy(&given),
             command: Some(containers::command(command)),
             env: Some(given.env.into_iter().flatten().chain([config]).collect()),
             env_from: given.env_from,
-            volume_mounts: Some(given.volume_mounts.into_iter().flatten().chain(containers::mounts()).collect()),
-            security_context: given.security_context.or_else(|| Some(containers::context())),
+            volume_mounts: Some(template::mounts(given.volume_mounts.unwrap_or_default(), containers::mounts())),
+            security_context: Some(template::context(containers::context(), given.security_context)),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             ..Container::default()
         }
@@ -252,7 +256,46 @@ mod tests {
     }
 
     #[test]
-    fn template_adds_sidecars_and_labels_to_instances_only() {
+    fn template_can_provide_tmp_and_share_a_volume_with_a_sidecar() {
+        let mysql = json!({ "name": "mysql", "volumeMounts": [{ "name": "fast", "mountPath": "/tmp" }] });
+        let volumes = ["fast", "data"].map(|name| json!({ "name": name, "emptyDir": {} }));
+        let [pod, _] = pods(Some(json!({ "spec": { "containers": [mysql], "volumes": volumes } })));
+        let matching = |list: &Value, key: &str, value: &str| {
+            Vec::from_iter(list.as_array().unwrap().iter().filter(|item| item[key] == value).cloned())
+        };
+        let mounts = matching(&pod["spec"]["containers"][0]["volumeMounts"], "mountPath", "/tmp");
+        assert_eq!(mounts, [json!({ "name": "fast", "mountPath": "/tmp" })]);
+        let data = json!({ "name": "data", "persistentVolumeClaim": { "claimName": "shop-2" } });
+        assert_eq!(matching(&pod["spec"]["volumes"], "name", "data"), [data]);
+    }
+
+    #[test]
+    fn pull_policy_that_kubernetes_adds_to_a_placeholder_is_not_copied() {
+        for (image, expected) in [("unused", Value::Null), ("unused:1", json!("Always"))] {
+            let mysql = json!({ "name": "mysql", "image": image, "imagePullPolicy": "Always" });
+            let [pod, _] = pods(Some(json!({ "spec": { "containers": [mysql] } })));
+            assert_eq!(pod["spec"]["containers"][0]["imagePullPolicy"], expected);
+        }
+    }
+
+    #[test]
+    fn partial_security_contexts_are_merged() {
+        let spec = |pod: Value, container: Value| {
+            let containers = [json!({ "name": "mysql", "securityContext": container })];
+            let [mut pod, _] = pods(Some(json!({ "spec": { "securityContext": pod, "containers": containers } })));
+            ["/spec/securityContext", "/spec/containers/0/securityContext"]
+                .map(|at| pod.pointer_mut(at).unwrap().take())
+        };
+        let [pod, container] = spec(json!({ "fsGroup": 7 }), json!({ "readOnlyRootFilesystem": false }));
+        assert_eq!(json!([pod["fsGroup"], pod["runAsUser"], pod["runAsNonRoot"]]), json!([7, 999, true]));
+        let restricted = json!([container["readOnlyRootFilesystem"], container["allowPrivilegeEscalation"]]);
+        assert_eq!(restricted, json!([false, false]));
+        let [pod, container] = spec(json!({ "runAsUser": 0 }), json!({ "privileged": true }));
+        assert!(pod["runAsNonRoot"].is_null() && container["allowPrivilegeEscalation"].is_null());
+    }
+
+    #[test]
+    fn template_adds_sidecars_to_instances_only() {
         let metadata = json!({ "labels": { "team": "shop", LABEL_CLUSTER: "other" } });
         let spec = json!({ "containers": [{ "name": "exporter" }], "nodeSelector": { "disk": "ssd" } });
         let [pod, check] = pods(Some(json!({ "metadata": metadata, "spec": spec })));

@@ -9,8 +9,11 @@ use tokio::time::Instant;
 use super::{
     InstanceSettings,
     accounts::Generated,
+    admission,
     engine_view::{EngineView, Marks},
-    observe, restore,
+    observe,
+    pod::PodBuilder,
+    restore,
     spec::Cluster,
     state::{self, Sources},
     status::{self, Rendering},
@@ -19,7 +22,10 @@ use super::{
     upkeep, warnings,
 };
 use crate::{
-    api::{MysqlCluster, MysqlClusterStatus, mysql_cluster::instances::names},
+    api::{
+        MysqlCluster, MysqlClusterStatus,
+        mysql_cluster::instances::{names, status::RevisionStatus},
+    },
     controllers::{failover::records::stored, shared::Shared},
     core::{
         instances::{
@@ -176,10 +182,14 @@ impl InstanceController {
         let client = &shared.low_priority_client;
         let (observed, template) =
             tokio::try_join!(Box::pin(observe::read(client, &cluster)), Box::pin(observe::template(client, &cluster)))?;
+        let target = template.and_then(|template| cluster.target(template.as_ref()));
+        let target = match &target {
+            Ok(revision) => Box::pin(self.admit(&cluster, settings, revision)).await.and(target),
+            Err(_) => target,
+        };
         let reports = state::reports(&support.managers, &observed).await;
         // The engine is read last, because a manager that does not respond delays its report.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
-        let target = template.as_ref().map_err(Problem::clone).and_then(|template| cluster.target(template.as_ref()));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
         let state = Sources {
             cluster: &cluster,
@@ -222,6 +232,26 @@ impl InstanceController {
         executed.and(maintained)?;
         let recovered = self.failure.take().is_some();
         Ok(if recovered { BUSY } else { pause(&state, &plan) })
+    }
+
+    /// Checks that the API server admits the pods of a new revision, before any running instance is assigned to it.
+    async fn admit(
+        &self,
+        cluster: &Cluster,
+        settings: &InstanceSettings,
+        target: &RevisionStatus,
+    ) -> Result<(), Problem> {
+        let revisions = &cluster.rollout.revisions;
+        if revisions.is_empty() || revisions.iter().any(|known| known.pod_hash == target.pod_hash) {
+            return Ok(());
+        }
+        let pod = PodBuilder::new(cluster, settings, target)?.instance(cluster.rollout.last_number);
+        let api = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
+        // Nothing may keep the reconciliation from recreating a pod of an earlier revision.
+        admission::check(&api, &pod).await.map_err(|failure| match failure {
+            Failure::Lasting(problem) => problem,
+            Failure::Transient(error) => Problem::new(Cause::RequestRejected, error),
+        })
     }
 
     /// Returns the planner's plan, with the problems and the progress that the planner does not know.

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::{
     InstanceSettings,
     accounts::Generated,
+    admission,
     manager::Managers,
     objects,
     observe::{Found, Observed},
@@ -104,7 +105,7 @@ impl Executor<'_> {
             Step::CreatePod(number) => {
                 self.create("create a pod", &self.builder(self.revision(*number))?.instance(*number)).await?
             }
-            Step::DeletePod(number, _) => self.delete::<Pod, _>(self.observed.pods.get(number)).await?,
+            Step::DeletePod(number, _) => self.delete_pod(*number).await?,
             Step::Bootstrap(number) => self.bootstrap(*number).await?,
             Step::Clone(number, donor) => self.send(*number, protocol::CLONE, &self.clone_request(donor)?).await?,
             Step::Configure(number) => {
@@ -144,6 +145,14 @@ impl Executor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Deletes a pod. If its server works and is to run again, the API server must first admit the next pod.
+    async fn delete_pod(&self, number: u32) -> Result<(), Failure> {
+        if !self.cluster.spec.stopped && self.instance(number).is_some_and(Instance::works) {
+            admission::check(&self.api(), &self.builder(self.revision(number))?.instance(number)).await?;
+        }
+        Ok(self.delete::<Pod, _>(self.observed.pods.get(&number)).await?)
     }
 
     /// Creates the first server, from the repository if the spec names one.

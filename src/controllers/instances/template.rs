@@ -1,0 +1,56 @@
+//! Combines a user's PodTemplate with Baton's own parts of a pod. Performs no IO.
+
+use k8s_openapi::{
+    DeepMerge,
+    api::core::v1::{Container, PodSecurityContext, SecurityContext, Volume, VolumeMount},
+};
+
+/// Adds Baton's volumes to the template's. A template must declare each volume that a sidecar mounts, so an `emptyDir`
+/// with the name of one of Baton's volumes stands for it. The volume `tmp` is the template's to define.
+pub(super) fn add_volumes(given: &mut Vec<Volume>, own: impl IntoIterator<Item = Volume>) {
+    for volume in own {
+        match given.iter_mut().find(|it| it.name == volume.name) {
+            Some(_) if volume.name == "tmp" => {}
+            Some(placeholder) if placeholder.empty_dir.is_some() => *placeholder = volume,
+            // The API server refuses the duplicate, and names it.
+            _ => given.push(volume),
+        }
+    }
+}
+
+/// Adds Baton's mounts to the template's, which may replace `/tmp`.
+pub(super) fn mounts(given: Vec<VolumeMount>, own: impl IntoIterator<Item = VolumeMount>) -> Vec<VolumeMount> {
+    let is_tmp = |mount: &VolumeMount| mount.mount_path.trim_end_matches('/') == "/tmp";
+    let has_tmp = given.iter().any(is_tmp);
+    given.into_iter().chain(own.into_iter().filter(|mount| !has_tmp || !is_tmp(mount))).collect()
+}
+
+/// Returns the container's pull policy, unless it is the `Always` that the API server adds for a placeholder image.
+pub(super) fn pull_policy(given: &Container) -> Option<String> {
+    let name = given.image.as_deref().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
+    let defaults_to_always = name.split_once(':').is_none_or(|(_, tag)| tag == "latest");
+    given.image_pull_policy.clone().filter(|policy| policy != "Always" || !defaults_to_always)
+}
+
+/// Overrides Baton's security context of the pod with the fields that the template sets.
+pub(super) fn pod_context(mut own: PodSecurityContext, given: Option<PodSecurityContext>) -> PodSecurityContext {
+    // The API server fills in an empty security context in a PodTemplate.
+    let Some(given) = given.filter(|context| *context != PodSecurityContext::default()) else { return own };
+    // Another user may have written the files, so the kubelet must check all of them.
+    own.fs_group_change_policy = None;
+    own.run_as_non_root.take_if(|_| given.run_as_user == Some(0));
+    own.merge_from(given);
+    own
+}
+
+/// Overrides Baton's security context of the container with the fields that the template sets.
+pub(super) fn context(mut own: SecurityContext, given: Option<SecurityContext>) -> SecurityContext {
+    let Some(given) = given else { return own };
+    // Kubernetes refuses these together with `allowPrivilegeEscalation: false`.
+    let mut added = given.capabilities.iter().flat_map(|it| it.add.iter().flatten());
+    let escalates = given.privileged == Some(true) || added.any(|name| name.ends_with("SYS_ADMIN"));
+    own.allow_privilege_escalation.take_if(|_| escalates);
+    own.run_as_non_root = (given.run_as_user == Some(0)).then_some(false);
+    own.merge_from(given);
+    own
+}
