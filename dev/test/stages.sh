@@ -129,6 +129,8 @@ stage_e2e() {
 }
 
 stage_instances() {
+  dev/conda/fetch.sh mysqldump >/dev/null
+  for name in 5.7 8.4; do dev/mysql/fetch.sh "$name" >/dev/null; done
   node_with instances 1.34
   operator_for_instances "$busy_node,replicaCount=2" mysql-8.0 mysql-8.4
   nextest "binary(=instances) & not ($smoke)" --success-output final

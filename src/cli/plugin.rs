@@ -19,7 +19,8 @@ use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
     Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, backup, doctor, explain, failover, history,
-    logs, maintenance, pause, recover, report, restore, rollout, simulate, sql, status, switchover, topology,
+    load, logs, maintenance, pause, port_forward, recover, report, restore, rollout, simulate, sql, status, switchover,
+    topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -90,7 +91,18 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Switchover(args) => switchover::run(session, &args.into()).await,
         Command::Failover(args) => failover::run(session, &args.into()).await,
         Command::Recover(args) => Box::pin(recover::run(session, &args.into())).await,
-        Command::Sql(args) => Err(exec(sql::kubectl(&session.access, target, &args.into()).await?)),
+        Command::Sql(args) => match sql::SqlArgs::from(args) {
+            args if args.terminal => Err(exec(sql::kubectl(&session.access, target, &args).await?)),
+            args => {
+                let result = Box::pin(load::pipe(session, target, &args)).await;
+                load::finish(session, result)
+            }
+        },
+        Command::Load(args) => {
+            let result = Box::pin(load::run(session, target, &args.into())).await;
+            load::finish(session, result)
+        }
+        Command::PortForward { cluster, local_port } => port_forward::run(session, target, &cluster, local_port).await,
         Command::Backup(args) => backup::run(session, &args.into()).await,
         Command::Restore(args) => restore::run(session, &args.into()).await,
         Command::FindDrop(args) => Err(exec(
@@ -115,7 +127,7 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
 
 /// Replaces this process with kubectl, and returns only if that fails.
 fn exec(mut kubectl: std::process::Command) -> PluginError {
-    PluginError::Usage(format!("failed to run kubectl: {}; install it in a directory of PATH", kubectl.exec()))
+    sql::missing_kubectl(kubectl.exec())
 }
 
 fn terminal() -> Terminal {

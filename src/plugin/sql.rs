@@ -1,6 +1,6 @@
 //! `kubectl baton sql`: opens a `mysql` session in the pod of an instance, through `kubectl exec`.
 
-use std::{ffi::OsString, process::Command};
+use std::{ffi::OsString, io, process::Command};
 
 use kube::ResourceExt;
 
@@ -43,17 +43,36 @@ pub(crate) struct SqlArgs {
 /// Builds the `kubectl exec` command that runs the `mysql` client.
 pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) -> Result<Command, PluginError> {
     let cluster: MysqlCluster = access.get(&args.cluster).await?;
-    let pod = &choose(&cluster, &args.server)?.name;
-    let mut kubectl = exec(access, target);
-    kubectl.arg("-i").args(args.terminal.then_some("-t"));
-    // The prefix keeps kubectl from reading a name from the status as a flag.
-    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
-    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).args(&args.mysql);
+    let mut kubectl = client(access, target, &choose(&cluster, &args.server)?.name, args.terminal);
+    kubectl.args(&args.mysql);
     Ok(kubectl)
 }
 
-/// Starts a `kubectl exec` command with the plugin's connection flags.
+/// Starts the command that runs the `mysql` client in a pod.
+pub(super) fn client(access: &Access, target: &Target, pod: &str, terminal: bool) -> Command {
+    let mut kubectl = exec(access, target);
+    kubectl.arg("-i").args(terminal.then_some("-t"));
+    // The prefix keeps kubectl from reading a name from the status as a flag.
+    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
+    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}"));
+    kubectl
+}
+
+/// Converts the error of starting kubectl.
+#[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
+pub(crate) fn missing_kubectl(error: io::Error) -> PluginError {
+    PluginError::Usage(format!("failed to run kubectl: {error}; install it in a directory of PATH"))
+}
+
+/// Starts a `kubectl exec` command.
 pub(super) fn exec(access: &Access, target: &Target) -> Command {
+    let mut kubectl = kubectl_for(access, target);
+    kubectl.arg("exec");
+    kubectl
+}
+
+/// Starts a kubectl command with the plugin's connection flags.
+pub(super) fn kubectl_for(access: &Access, target: &Target) -> Command {
     let mut kubectl = Command::new("kubectl");
     if let Some(path) = &target.kubeconfig {
         kubectl.arg("--kubeconfig").arg(path);
@@ -61,11 +80,11 @@ pub(super) fn exec(access: &Access, target: &Target) -> Command {
     if let Some(context) = &target.context {
         kubectl.args(["--context", context]);
     }
-    kubectl.args(["--namespace", &access.namespace, "exec"]);
+    kubectl.args(["--namespace", &access.namespace]);
     kubectl
 }
 
-fn choose<'a>(cluster: &'a MysqlCluster, server: &Server) -> Result<&'a InstanceStatus, PluginError> {
+pub(super) fn choose<'a>(cluster: &'a MysqlCluster, server: &Server) -> Result<&'a InstanceStatus, PluginError> {
     let (name, all) = (cluster.name_any(), instances::all(cluster));
     resolve::running_instances(cluster)?;
     let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref());

@@ -13,6 +13,7 @@ mod crashes;
 mod data_loss;
 mod fixture;
 mod lifecycle;
+mod loading;
 mod operator;
 mod replacement;
 mod scaling;

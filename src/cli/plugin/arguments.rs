@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 pub(super) use self::operator::Simulate;
 use self::{
     backups::{Backup, FindDrop, Restore},
-    instances::{Restart, Rollout, Sql},
+    instances::{Load, Restart, Rollout, Sql},
     operator::{Logs, Recover, Report, Topology},
 };
 use crate::{
@@ -52,6 +52,16 @@ pub(super) enum Command {
     Recover(Recover),
     /// Open a mysql session on the primary, or on another server that Baton runs. Requires kubectl.
     Sql(Sql),
+    /// Load a dump from mysqldump or mariadb-dump into all instances, and print what was changed. Requires kubectl.
+    Load(Load),
+    /// Forward a local port to the primary, also after a failover, until Ctrl-C. Requires kubectl.
+    PortForward {
+        /// Name of the MysqlCluster.
+        cluster: String,
+        /// Port to listen on, on the loopback interface.
+        #[arg(default_value_t = 3306, value_parser = clap::value_parser!(u16).range(1..))]
+        local_port: u16,
+    },
     /// Print the progress of creating, scaling or updating the instances, until they match the spec.
     Rollout(Rollout),
     /// Restart the instances one at a time, with one switchover, and print the progress.

@@ -10,7 +10,10 @@ use clap::Args;
 use super::to_std;
 use crate::{
     api::common::Duration,
-    plugin::sql::{Server, SqlArgs},
+    plugin::{
+        load::LoadArgs,
+        sql::{Server, SqlArgs},
+    },
 };
 
 #[derive(Debug, Args)]
@@ -33,6 +36,26 @@ impl From<Sql> for SqlArgs {
         let unnamed = if args.replica { Server::Replica } else { Server::Primary };
         let server = args.instance.map_or(unnamed, Server::Instance);
         Self { cluster: args.cluster, server, terminal: io::stdin().is_terminal(), mysql: args.mysql }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli::plugin) struct Load {
+    /// Name of the MysqlCluster.
+    cluster: String,
+    /// The dump, which may be compressed with gzip or zstd. Default: standard input.
+    file: Option<std::path::PathBuf>,
+    /// Database for a dump that names none. It is created if it does not exist.
+    #[arg(short = 'D', long, value_name = "NAME")]
+    database: Option<String>,
+    /// Stop waiting for a replica after this time. It keeps applying the dump.
+    #[arg(long, default_value = "1h")]
+    timeout: Duration,
+}
+
+impl From<Load> for LoadArgs {
+    fn from(args: Load) -> Self {
+        Self { cluster: args.cluster, file: args.file, database: args.database, timeout: to_std(args.timeout) }
     }
 }
 

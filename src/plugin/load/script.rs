@@ -1,0 +1,173 @@
+//! Splits a script into statements as the `mysql` client does, without holding a whole statement in memory.
+
+use std::io::{self, Read};
+
+/// Number of bytes that are read at a time.
+const CHUNK: usize = 64 * 1024;
+/// Longest part of a line between statements that is examined, in bytes.
+const LINE_MAX: usize = 256;
+/// First line of a MariaDB dump, which only the client of MariaDB understands.
+const SANDBOX: &[u8] = b"/*!999999";
+
+/// What the next byte belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Context {
+    Code,
+    Quoted(u8),
+    LineComment,
+    BlockComment,
+}
+
+/// The reason why a part of a statement ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    /// The statement is complete. Its text does not include the delimiter.
+    Delimiter,
+    /// The statement continues.
+    Limit,
+    /// The script has ended.
+    Input,
+}
+
+/// What can stand between two statements.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Gap {
+    Newline,
+    /// A comment that ends with its line. This has the first [`LINE_MAX`] bytes.
+    Comment(Vec<u8>),
+    /// A `DELIMITER` command.
+    Delimiter,
+    Statement,
+    End,
+}
+
+/// A script that is being read.
+pub(super) struct Script<R> {
+    reader: R,
+    buffer: Vec<u8>,
+    position: usize,
+    context: Context,
+    pub(super) delimiter: Vec<u8>,
+}
+
+impl<R: Read> Script<R> {
+    pub(super) fn new(reader: R) -> Self {
+        Self { reader, buffer: Vec::new(), position: 0, context: Context::Code, delimiter: b";".to_vec() }
+    }
+
+    /// Returns the unread bytes: at least `count`, unless the script ends earlier.
+    fn peek(&mut self, count: usize) -> io::Result<&[u8]> {
+        if self.buffer.len() - self.position < count {
+            self.buffer.drain(..self.position);
+            self.position = 0;
+            self.reader.by_ref().take(CHUNK as u64).read_to_end(&mut self.buffer)?;
+        }
+        Ok(&self.buffer[self.position..])
+    }
+
+    /// Reads up to the next item between statements, or to the start of a statement.
+    pub(super) fn gap(&mut self) -> io::Result<Gap> {
+        loop {
+            let in_comment = self.context == Context::BlockComment;
+            let (length, context) = match self.peek(LINE_MAX)? {
+                [] => return Ok(Gap::End),
+                [b'\n', ..] => {
+                    self.position += 1;
+                    return Ok(Gap::Newline);
+                }
+                [b'*', b'/', ..] if in_comment => (2, Context::Code),
+                _ if in_comment => (1, Context::BlockComment),
+                // A byte order mark.
+                [0xEF, 0xBB, 0xBF, ..] => (3, Context::Code),
+                [space, ..] if space.is_ascii_whitespace() => (1, Context::Code),
+                next if opens(next) == Some(Context::LineComment) => return self.rest_of_line().map(Gap::Comment),
+                next if opens(next) == Some(Context::BlockComment) || next.starts_with(SANDBOX) => {
+                    (2, Context::BlockComment)
+                }
+                next if next.get(..10).is_some_and(|word| word.eq_ignore_ascii_case(b"delimiter ")) => {
+                    return self.change_delimiter();
+                }
+                _ => return Ok(Gap::Statement),
+            };
+            self.position += length;
+            self.context = context;
+        }
+    }
+
+    fn rest_of_line(&mut self) -> io::Result<Vec<u8>> {
+        let mut line = Vec::new();
+        while let Some(&byte) = self.peek(1)?.first().filter(|byte| **byte != b'\n') {
+            line.extend((line.len() < LINE_MAX).then_some(byte));
+            self.position += 1;
+        }
+        Ok(line)
+    }
+
+    fn change_delimiter(&mut self) -> io::Result<Gap> {
+        let line = self.rest_of_line()?;
+        let word = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).nth(1);
+        self.delimiter = word.ok_or_else(|| io::Error::other("DELIMITER has no argument"))?.to_vec();
+        Ok(Gap::Delimiter)
+    }
+
+    /// Replaces `text` with the next part of the current statement, of about `limit` bytes at most.
+    pub(super) fn read(&mut self, text: &mut Vec<u8>, limit: usize) -> io::Result<End> {
+        text.clear();
+        while text.len() < limit {
+            if self.peek(LINE_MAX)?.is_empty() {
+                return Ok(End::Input);
+            }
+            let next = &self.buffer[self.position..];
+            if self.context == Context::Code && next.starts_with(&self.delimiter) {
+                self.position += self.delimiter.len();
+                return Ok(End::Delimiter);
+            }
+            let (length, context) = step(self.context, next);
+            text.extend_from_slice(&next[..length]);
+            self.position += length;
+            self.context = context;
+        }
+        Ok(End::Limit)
+    }
+}
+
+/// Returns the comment or the quoted text that starts at `next`. A versioned comment and a hint count as code.
+fn opens(next: &[u8]) -> Option<Context> {
+    match next {
+        [quote @ (b'\'' | b'"' | b'`'), ..] => Some(Context::Quoted(*quote)),
+        [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..] => Some(Context::LineComment),
+        [b'/', b'*', b'!' | b'+', ..] => None,
+        [b'/', b'*', ..] => Some(Context::BlockComment),
+        _ => None,
+    }
+}
+
+/// Returns the length of the next piece of a statement, and the context after it. `next` is not empty.
+fn step(context: Context, next: &[u8]) -> (usize, Context) {
+    match (context, next) {
+        (Context::Code, _) => match opens(next) {
+            Some(Context::BlockComment) => (2, Context::BlockComment),
+            opened => (1, opened.unwrap_or(Context::Code)),
+        },
+        (Context::Quoted(quote), [b'\\', _, ..]) if quote != b'`' => (2, context),
+        (Context::Quoted(quote), [byte, ..]) if *byte == quote => (1, Context::Code),
+        (Context::Quoted(quote), _) => {
+            let plain = next.iter().take_while(|byte| ![quote, b'\\'].contains(byte)).count();
+            (plain.max(1), context)
+        }
+        (Context::LineComment, [b'\n', ..]) => (1, Context::Code),
+        (Context::BlockComment, [b'*', b'/', ..]) => (2, Context::Code),
+        _ => (1, context),
+    }
+}
+
+/// Returns the length of the comment or the quoted text that starts at `text`, if one does.
+pub(super) fn enclosed(text: &[u8]) -> Option<usize> {
+    opens(text)?;
+    let (mut length, mut context) = step(Context::Code, text);
+    while context != Context::Code && length < text.len() {
+        let (more, next) = step(context, &text[length..]);
+        (length, context) = (length + more, next);
+    }
+    Some(length)
+}
