@@ -125,7 +125,7 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
             return Ok(CommandOutcome::TimedOut);
         }
     }
-    session.print(&format!("loaded the dump into {}; every instance has it\n", args.cluster))?;
+    session.print(&format!("loaded the dump into {}; every instance that serves clients has it\n", args.cluster))?;
     Ok(CommandOutcome::Done)
 }
 

@@ -80,9 +80,7 @@ pub(super) struct Executor<'a> {
 impl Executor<'_> {
     /// Executes a step. Adds the UID of a claim that cannot be expanded to `fixed_size`.
     pub(super) async fn execute(&self, step: &Step, fixed_size: &mut BTreeSet<String>) -> Result<(), Failure> {
-        if !self.shared.leads() {
-            return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
-        }
+        self.check_leadership()?;
         let annotate = |key: &str, value: String| json!({ "metadata": { "annotations": { key: value } } });
         match step {
             Step::Check => {
@@ -151,8 +149,16 @@ impl Executor<'_> {
     async fn delete_pod(&self, number: u32) -> Result<(), Failure> {
         if !self.cluster.spec.stopped && self.instance(number).is_some_and(Instance::works) {
             admission::check(&self.api(), &self.builder(self.revision(number))?.instance(number)).await?;
+            self.check_leadership()?;
         }
         Ok(self.delete::<Pod, _>(self.observed.pods.get(&number)).await?)
+    }
+
+    fn check_leadership(&self) -> Result<(), Failure> {
+        if !self.shared.leads() {
+            return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
+        }
+        Ok(())
     }
 
     /// Creates the first server, from the repository if the spec names one.

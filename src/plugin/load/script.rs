@@ -9,7 +9,7 @@ const LINE_MAX: usize = 256;
 /// First line of a MariaDB dump, which only the client of MariaDB understands.
 const SANDBOX: &[u8] = b"/*!999999";
 
-/// What the next byte belongs to.
+/// State of the lexer at the next byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Context {
     Code,
@@ -29,7 +29,7 @@ pub(super) enum End {
     Input,
 }
 
-/// What can stand between two statements.
+/// An item between two statements.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Gap {
     Newline,
