@@ -23,7 +23,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario(
             "F45",
             90,
-            "forced failover while clients with SUPER reconnect to the old primary: they can briefly still write",
+            "forced failover while clients with SUPER reconnect to the old primary, which confirms no more writes",
             |name| stuck(name, Setup::default(), How::ForcedAbove),
         ),
         scenario(
@@ -136,9 +136,6 @@ async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
     }
     let writers = bed.writers.as_ref().context("the scenario has no writers")?;
     writers.stick(None);
-    // `offline_mode` does not block privileged clients. Until `super_read_only` is set, they can commit writes that
-    // only the old primary has.
-    let lossy = how == How::ForcedAbove;
-    let report = bed.verify(Expect { report_within_s: None, lossy, ..Expect::default() }).await?;
+    let report = bed.verify(Expect { report_within_s: None, ..Expect::default() }).await?;
     Ok(report.with_note(format!("{refused} inserts were rejected; the pause includes those {} s", STUCK.as_secs())))
 }

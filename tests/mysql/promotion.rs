@@ -155,15 +155,25 @@ on_series! {
     fence_disconnects_clients: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// Without `offline_mode`, clients whose commits are waiting must be killed before semi-sync is disabled. No write may
-/// be confirmed, although the clients reconnect immediately.
-#[tokio::test]
-async fn fence_without_offline_mode_confirms_no_commit() {
+on_series! {
+    fence_confirms_no_commit_of_a_client_that_reconnects: Mysql84 MariaDb1011;
+}
+
+/// MariaDB has no `offline_mode`, and on MySQL an administrator is exempt from it. Clients whose commits are waiting must
+/// be killed before semi-sync is disabled. No write may be confirmed, although the clients reconnect immediately.
+async fn fence_confirms_no_commit_of_a_client_that_reconnects(series: Series) {
     let more =
         ["--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-master-timeout=1000000000"].map(str::to_owned).to_vec();
-    let topology = Topology::start(&Options { more, ..Options::new(Series::MariaDb1011, 1) }).await.unwrap();
+    let servers = match series {
+        Series::MariaDb1011 => Options { more, ..Options::new(series, 1) },
+        _ => Options { semi_sync_acks: Some(1), ..Options::new(series, 1) },
+    };
+    let topology = Topology::start(&servers).await.unwrap();
     let addrs = topology.addresses();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
+    if series == Series::Mysql84 {
+        topology.servers[0].query("GRANT CONNECTION_ADMIN ON *.* TO app").await.unwrap();
+    }
     let acts = Acts::new(options());
     acts.act(&addrs[0], Action::SemiSyncSource { on: true, wait_count: 1 }).await;
     acts.act(&addrs[1], Action::RestartReceiver).await;

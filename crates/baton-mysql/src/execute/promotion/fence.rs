@@ -33,26 +33,40 @@ impl ActionContext<'_> {
     ///
     /// 1. Turn `offline_mode` on. This disconnects clients whose commits wait for a semi-sync ACK, without confirming
     ///    the commits.
-    /// 2. Kill the clients that `offline_mode` exempts.
+    /// 2. Start to make the server read-only, which blocks new writes, and kill the clients that `offline_mode` exempts.
     /// 3. Disable semi-sync. This releases the waiting commits, whose clients are now gone.
-    /// 4. Make the server read-only.
+    /// 4. Wait until the server is read-only.
     /// 5. Kill the clients that have reconnected in the meantime.
     pub(crate) async fn fence(&mut self) -> Result<(), Failed> {
+        let mut hangs = false;
         match promotion::offline(self.version(), true) {
             // A hung server executes this statement when it resumes, before it serves clients.
             Some(text) => {
                 self.execute_with_grace("SET GLOBAL offline_mode = ON", &text, LATE_FENCE).await?;
-                match self.kill_clients().await {
+                match Box::pin(self.block_administrators()).await {
                     // The server must become read-only even if Baton may not kill one of the clients.
-                    Ok(_) | Err(Failed::Refused(..)) => {}
+                    Ok(()) | Err(Failed::Refused(..)) => {}
+                    Err(Failed::Writer(error)) => hangs = error.kind == FailureKind::Silent,
                     Err(error) => return Err(error),
                 }
             }
             None => Box::pin(self.block_clients_without_offline_mode()).await?,
         }
         self.set_semi_sync_source(false).await?;
-        self.make_read_only().await?;
+        if !hangs {
+            self.make_read_only().await?;
+        }
         self.kill_clients().await.map(drop)
+    }
+
+    /// Blocks the clients that `offline_mode` exempts. They can reconnect, which matters only with semi-sync: disabling
+    /// it would confirm their commits.
+    async fn block_administrators(&mut self) -> Result<(), Failed> {
+        self.kill_clients().await?;
+        if self.semi_sync_naming().is_none() {
+            return Ok(());
+        }
+        self.release_commits_behind_read_only(true, READ_ONLY_WAIT).await
     }
 
     async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {
@@ -64,23 +78,35 @@ impl ActionContext<'_> {
     }
 
     /// Blocks clients on a server without `offline_mode` (MySQL 5.6, MariaDB).
-    ///
-    /// Killed clients reconnect immediately there, so `read_only` is set first, in a second session. While that
-    /// statement waits for in-flight commits, no new write can start. A process list taken during the wait therefore
-    /// includes every client with a pending commit. Those clients are killed before semi-sync is disabled, so that
-    /// their commits are not confirmed.
     async fn block_clients_without_offline_mode(&mut self) -> Result<(), Failed> {
         // Free connection slots for the second session, in case the server is at `max_connections`.
         self.kill_clients().await?;
         let semi_sync_on = self.probe().await?.semi_sync.source.is_some_and(|source| source.enabled);
-        let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
+        let blocked = self.release_commits_behind_read_only(semi_sync_on, Duration::MAX).await;
+        if semi_sync_on && !matches!(blocked, Ok(()) | Err(Failed::Session(_))) {
+            // The pending `read_only` statement still blocks new writes. Once the server abandons it, commits must wait
+            // for semi-sync ACKs again.
+            self.set_semi_sync_source(true).await?;
+        }
+        blocked
+    }
+
+    /// Makes the server read-only although killed clients reconnect immediately. Connecting and the statement each get
+    /// at most `max_wait`.
+    ///
+    /// `read_only` is set first, in a second session. While that statement waits for in-flight commits, no new write can
+    /// start. A process list taken during the wait therefore includes every client with a pending commit. Those clients
+    /// are killed before semi-sync is disabled, so that their commits are not confirmed.
+    async fn release_commits_behind_read_only(&mut self, semi_sync_on: bool, max_wait: Duration) -> Result<(), Failed> {
+        let last = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
+        let bound = || Instant::now().checked_add(max_wait).map_or(last, |bound| bound.min(last));
+        let budget_ms = remaining_ms(bound()).min(self.options.connect_ms);
         let second = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
         // Without a second session, fence as far as one session can. Clients may then reconnect before the server is
         // read-only.
         let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
         let (id, text) = (second.id(), promotion::read_only(self.version()));
-        let until = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
-        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, until));
+        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, bound()));
         loop {
             let done = timeout(LOCK_CHECK, &mut set_read_only).await;
             let listed = self.kill_clients().await?;
@@ -93,13 +119,7 @@ impl ActionContext<'_> {
         if semi_sync_on {
             self.set_semi_sync_source(false).await?;
         }
-        let done = set_read_only.await;
-        if semi_sync_on && done.is_err() {
-            // The pending `read_only` statement still blocks new writes. Once the server abandons it, commits must wait
-            // for semi-sync ACKs again.
-            self.set_semi_sync_source(true).await?;
-        }
-        done.map_err(classify_read_only_error)
+        set_read_only.await.map_err(classify_read_only_error)
     }
 
     /// Makes the server read-only. The statement waits for in-flight commits.
