@@ -88,7 +88,25 @@ async fn server_with_an_abandoned_epoch_row_follows_the_new_primary(series: Seri
     assert!(stopped().await.unwrap(), "{series:?}");
 }
 
+/// MySQL logs these statements under a replica's own UUID, although the replica is read-only.
+async fn emptied_memory_table_and_flush_are_adopted(series: Series) {
+    let (mut topology, acts, [primary, replica, _]) = stopped_replicas(Options::new(series, 2)).await;
+    topology.servers[0].query("CREATE TABLE app.m (id INT) ENGINE = MEMORY").await.unwrap();
+    acts.act(&replica, Action::StartReceiver).await;
+    topology.caught_up(&topology.servers[1], &topology.servers[0]).await.unwrap();
+    topology.servers[1].restart().await.unwrap();
+    for statement in ["SELECT * FROM app.m", "FLUSH PRIVILEGES"] {
+        topology.servers[1].query(statement).await.unwrap();
+    }
+    let acts = Acts::new(Reach { operator: account("least"), ..options() });
+    let set =
+        acts.act(&replica, Action::Look).await.executed.subtract(&acts.act(&primary, Action::Look).await.executed);
+    let adopted = acts.act(&primary, Action::AdoptOwnTransactions { from: replica, set: set.clone() }).await;
+    assert!(set.count() == 2 && adopted.executed.contains(&set), "{series:?}: {set}");
+}
+
 on_series! {
+    emptied_memory_table_and_flush_are_adopted: Mysql80 Mysql97;
     server_with_an_abandoned_epoch_row_follows_the_new_primary: Mysql56 Mysql57 Mysql80 Mysql97;
 }
 

@@ -19,7 +19,7 @@ use baton_core::model::{gtid::GtidSet, id::ServerAddr, observation::FailureKind}
 const UNREADABLE: u16 = 1236;
 
 /// Returns whether the binary log of `addr` has every transaction in `set`, and shows that each of them is one of
-/// Baton's own. The server may first have to skip most of a large file.
+/// Baton's own or [harmless](own::is_harmless). The server may first have to skip most of a large file.
 pub(crate) async fn written_by_baton(
     addr: &ServerAddr,
     options: &Options,
@@ -72,7 +72,7 @@ fn author(event: &Event) -> Author {
     match event.header().event_type_raw() {
         kind::QUERY => match event.read_event::<QueryEvent<'_>>() {
             Ok(query) if matches!(query.query().trim(), "BEGIN" | "COMMIT") => Author::Unknown,
-            query => is(query.is_ok_and(|query| own::is_statement(&query.query()))),
+            query => is(query.is_ok_and(|query| own::is_statement(&query.query()) || own::is_harmless(&query.query()))),
         },
         kind::TABLE_MAP => {
             let table = event.read_event::<TableMapEvent<'_>>();
