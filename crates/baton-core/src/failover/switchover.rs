@@ -306,8 +306,8 @@ fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     }
 }
 
-/// Checks that the switchover target has the semi-sync source plugin, and that enough replicas other than the old
-/// primary can send it ACKs.
+/// Checks that the switchover target has the semi-sync source plugin, and that enough servers can send it ACKs. The old
+/// primary counts only if Baton manages semi-sync and the target is its only replica.
 fn enough_semi_sync_replicas(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -325,7 +325,10 @@ fn enough_semi_sync_replicas(
         // If Baton manages semi-sync, only the semi-sync replicas that it selects for the new primary will send ACKs.
         Some(spec) if durability.wait_count > 0 => {
             let choice = selection::choose((to, next), &others, &durability.ackers, policy, spec);
-            (spec.acks, choice.ackers.len())
+            let alone = snapshot.servers.len() == 2 && snapshot.has_account(from, policy.replication_account);
+            let old = snapshot.last(from).filter(|_| alone);
+            let takes_over = old.is_some_and(|old| selection::can_swap((from, old), (to, next), policy));
+            (spec.acks, choice.ackers.len() + usize::from(takes_over))
         }
         _ => (durability.wait_count, others.keys().filter(|addr| durability.ackers.contains(**addr)).count()),
     };

@@ -280,7 +280,8 @@ impl Fleet {
                 format!("I8: server {index} is made writable in epoch {writable_epoch} but has epoch {newest}")
             });
         }
-        if self.servers[index].waits_for() > 0 && !self.servers[index].ack_proven {
+        // In a switchover between two servers, the ACKs start only when the old primary has rejoined.
+        if self.servers.len() > 2 && self.servers[index].waits_for() > 0 && !self.servers[index].ack_proven {
             self.fail(|| format!("I6: server {index} is made writable before a commit on it got an ACK"));
         }
         let written = |server: &super::server::Server| !server.executed.is_empty();

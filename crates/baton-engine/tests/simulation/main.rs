@@ -26,8 +26,9 @@ use world::{
     coverage::{ADOPTED, CLONE_INTERRUPTED, PROMISE_KEPT, REBUILT, SOURCE_TESTED, SYNC_DEFERRED},
     run::{self, run},
     scenario::{
-        AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, REBUILDS_FROM,
-        RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, STEPS_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM, ZONED_FROM,
+        AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, PAIRS_FROM,
+        REBUILDS_FROM, RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, STEPS_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM,
+        ZONED_FROM,
     },
     sim::State,
     statements::{Response, Statement},
@@ -84,6 +85,7 @@ fn some_seeds_pass() {
         REBUILDS_FROM,
         UNTUNED_FROM,
         STEPS_FROM,
+        PAIRS_FROM,
     ];
     for first in kinds {
         let summary = sweep::sweep(first..=first + SEEDS / 2, 2);

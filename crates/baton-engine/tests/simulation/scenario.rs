@@ -55,6 +55,8 @@ pub const REBUILDS_FROM: u64 = 150_000_000;
 pub const UNTUNED_FROM: u64 = 160_000_000;
 /// First seed in which the steps of one failover or switchover fail or are late. These replace all other faults.
 pub const STEPS_FROM: u64 = 170_000_000;
+/// First seed in which those steps belong to a switchover between only two servers with managed semi-sync.
+pub const PAIRS_FROM: u64 = 180_000_000;
 
 /// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;
@@ -82,6 +84,7 @@ impl Scenario {
         // Source tests run only without semi-sync.
         let wait_count = if class >= UNTUNED_FROM && !seed.is_multiple_of(3) { 0 } else { wait_count };
         let wait_count = aim.as_ref().map_or(wait_count, |aim| aim.wait_count);
+        let (servers, wait_count) = if seed >= PAIRS_FROM { (2, 1) } else { (servers, wait_count) };
         let tier = random.pick(&[Tier::Fast, Tier::Fast, Tier::Standard]);
         let detection = Detection::of(tier, None, false);
         let mut fleet = fleet(&mut random, servers, wait_count, detection.heartbeat_ms);

@@ -64,10 +64,11 @@ pub struct StepFault {
 /// Replaces the planned faults with one failover or switchover, and with faults of its steps.
 pub fn draw(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
     policy.failover.block_ms = 0;
-    policy.semi_sync = (wait_count > 0 && random.chance(50)).then_some(SemiSync { acks: wait_count, zones: 1 });
+    let pair = policy.servers.len() == 2;
+    policy.semi_sync = (pair || wait_count > 0 && random.chance(50)).then_some(SemiSync { acks: wait_count, zones: 1 });
     let kind = match random.below(5) {
-        0 | 1 => Kind::Kill(Target::Primary),
-        2 => Kind::Freeze(Target::Primary),
+        0 | 1 if !pair => Kind::Kill(Target::Primary),
+        2 if !pair => Kind::Freeze(Target::Primary),
         _ => Kind::SwitchOver(None),
     };
     *plan = vec![Fault { when: When::At(WARM_MS + 100), kind, for_ms: 60_000 }];

@@ -57,6 +57,10 @@ pub(super) enum PromotionStep {
     SemiSync,
     /// Write the epoch row.
     Epoch,
+    /// Write the epoch row without waiting for an ACK, because only the old primary can send one, after it has rejoined.
+    EpochBeforeSemiSync,
+    /// Enable the source side of semi-sync after that row.
+    SemiSyncAfterEpoch,
     /// Make the server writable for clients.
     Unfence,
 }
@@ -157,13 +161,17 @@ impl Machine {
             PromotionStep::Claim => {
                 Some((Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS.min(lease_ms)))
             }
-            PromotionStep::SemiSync => Some((self.source_side_on(), ACTION_MS.min(lease_ms))),
+            PromotionStep::SemiSync | PromotionStep::SemiSyncAfterEpoch => {
+                Some((self.source_side_on(), ACTION_MS.min(lease_ms)))
+            }
             // The epoch row is the server's first transaction of its own, so the `MysqlFailover` record must name the
             // server first. Otherwise the next leader would treat that row, and all client writes after it, as errant.
-            PromotionStep::Epoch if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => {
+            PromotionStep::Epoch | PromotionStep::EpochBeforeSemiSync
+                if self.persisted.choice != self.record.new_primary && holds(Rule::ChoiceRecorded) =>
+            {
                 None
             }
-            PromotionStep::Epoch => Some(self.epoch_write(new_primary, lease_ms)),
+            PromotionStep::Epoch | PromotionStep::EpochBeforeSemiSync => Some(self.epoch_write(new_primary, lease_ms)),
             // Wait until the old primary is removed from routing. If it came back while clients were still routed to
             // it, it could accept their writes and serve stale reads.
             PromotionStep::Unfence if self.old_still_routed(gate) && holds(Rule::WithdrawFirst) => None,
@@ -252,7 +260,7 @@ impl Machine {
             // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
             // promotion lock has already ended the sessions of lower epochs.
             (_, Some(error)) if rejects_epoch_row(action, error) && self.is_current_step(action) => {
-                self.promotion.step = PromotionStep::Unfence;
+                self.on_promotion_step_done(gate, action);
             }
             // More connections are only a help. The step that lacked one is repeated anyway.
             (Action::AllowConnections { .. }, Some(ActionError::Refused { .. })) => {}
@@ -266,23 +274,28 @@ impl Machine {
         match action {
             Action::Claim { .. } => self.promotion.step == PromotionStep::Claim,
             Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
-                self.promotion.step == PromotionStep::SemiSync
+                matches!(self.promotion.step, PromotionStep::SemiSync | PromotionStep::SemiSyncAfterEpoch)
             }
-            Action::WriteEpoch { .. } => self.promotion.step == PromotionStep::Epoch,
+            Action::WriteEpoch { .. } => {
+                matches!(self.promotion.step, PromotionStep::Epoch | PromotionStep::EpochBeforeSemiSync)
+            }
             _ => true,
         }
     }
 
     fn on_promotion_step_done(&mut self, gate: Gate, action: &Action) {
-        self.promotion.step =
-            match action {
-                Action::Claim { .. } => self.step_after_lock(),
-                Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
-                    if holds(Rule::EpochFirst) { PromotionStep::Epoch } else { PromotionStep::Unfence }
-                }
-                Action::WriteEpoch { .. } => PromotionStep::Unfence,
-                _ => self.promotion.step,
-            };
+        self.promotion.step = match action {
+            Action::Claim { .. } => self.step_after_lock(),
+            Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
+                let written = self.promotion.step == PromotionStep::SemiSyncAfterEpoch;
+                if !written && holds(Rule::EpochFirst) { PromotionStep::Epoch } else { PromotionStep::Unfence }
+            }
+            Action::WriteEpoch { .. } if self.promotion.step == PromotionStep::EpochBeforeSemiSync => {
+                PromotionStep::SemiSyncAfterEpoch
+            }
+            Action::WriteEpoch { .. } => PromotionStep::Unfence,
+            _ => self.promotion.step,
+        };
         if *action == Action::Unfence {
             self.record.timings.writable = Some(self.elapsed(gate));
             self.enter(Stage::Route, Phase::Promoting, gate);
@@ -368,6 +381,13 @@ impl Machine {
     /// Returns the promotion step that follows taking the promotion lock.
     fn step_after_lock(&self) -> PromotionStep {
         match () {
+            // If semi-sync is on, an earlier attempt has written the row. Writing it again would wait for an ACK.
+            () if self.keeps_semi_sync() && self.swaps_roles() => {
+                match self.new_primary_probe().is_some_and(source_side_on) {
+                    true => PromotionStep::SemiSyncAfterEpoch,
+                    false => PromotionStep::EpochBeforeSemiSync,
+                }
+            }
             () if self.keeps_semi_sync() && holds(Rule::SemiSyncFirst) => PromotionStep::SemiSync,
             () if holds(Rule::EpochFirst) => PromotionStep::Epoch,
             () => PromotionStep::Unfence,

@@ -289,7 +289,7 @@ impl Machine {
 
     /// Checks whether commits on the chosen server would need more ACKs than the remaining replicas can send.
     fn commits_would_hang(&self) -> bool {
-        self.record.wait_count > 0 && !self.has_enough_acks() && !self.accepts_loss()
+        self.record.wait_count > 0 && !self.has_enough_acks() && !self.accepts_loss() && !self.swaps_roles()
     }
 
     /// Handles a candidate selection in which commits would hang on every candidate, for lack of semi-sync ACKs.

@@ -87,7 +87,7 @@ impl Machine {
         Some(self.new_primary_probe().map_or(spec, |probe| spec.on(probe.identity.version)))
     }
 
-    fn new_primary_probe(&self) -> Option<&Observation> {
+    pub(super) fn new_primary_probe(&self) -> Option<&Observation> {
         self.members.get(self.record.new_primary.as_ref()?)?.probe.as_ref()
     }
 
@@ -112,6 +112,16 @@ impl Machine {
         let plugin = self.new_primary_probe().is_some_and(|probe| probe.semi_sync.source.is_some());
         self.required_acks() > 0
             && (plugin && self.has_enough_acks() || self.record.wait_count > 0 && !self.accepts_loss())
+    }
+
+    /// Checks whether this is a switchover to the only replica, so that the old primary will send the ACKs once it has
+    /// rejoined.
+    pub(super) fn swaps_roles(&self) -> bool {
+        let alive = self.forced.as_ref().filter(|forced| !forced.dead && !self.old.down);
+        let old = alive.and_then(|forced| forced.before.as_ref()).map(|probe| (&self.record.old_primary, probe));
+        let new = self.record.new_primary.as_ref().zip(self.new_primary_probe());
+        let alone = self.record.cause.is_switchover() && self.members.len() == 1 && self.record.wait_count > 0;
+        alone && old.zip(new).is_some_and(|(old, new)| selection::can_swap(old, new, &self.policy))
     }
 
     pub(super) fn accepts_loss(&self) -> bool {

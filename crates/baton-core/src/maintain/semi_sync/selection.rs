@@ -108,6 +108,16 @@ pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Opti
     }
 }
 
+/// Checks whether the primary `old` alone could send the ACKs after a switchover to `new`.
+pub(crate) fn can_swap(old: (&ServerAddr, &Observation), new: (&ServerAddr, &Observation), policy: &Policy) -> bool {
+    let (addr, seen) = old;
+    let follows = candidate::cannot_follow(seen, new.1, &new.1.total().union(&seen.total())).is_none();
+    let able = follows && seen.semi_sync.replica_enabled.is_some() && policy.exclusion_reason(addr).is_none();
+    able && policy
+        .semi_sync
+        .is_some_and(|spec| choose(new, &[old].into(), &BTreeSet::new(), policy, spec).unmet.is_none())
+}
+
 /// Returns the reachable replicas that currently send ACKs to `source`.
 #[must_use]
 pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
