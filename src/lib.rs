@@ -14,8 +14,10 @@ pub mod import;
 pub mod jobs;
 pub mod k8s;
 pub mod operator;
+mod password_hash;
 pub mod plugin;
 pub mod render;
+mod sql_script;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -149,6 +149,11 @@ metrics:
     enabled: false
     interval: 15s
     labels: {}
+  # PodMonitor for MySQL's own metrics, from the clusters that set spec.instances.metrics.
+  instancesMonitor:
+    enabled: false
+    interval: 15s
+    labels: {}
   # PrometheusRule with the alerts. Without the Prometheus Operator, use files/alerts.yaml or `baton alerts`.
   rules:
     enabled: false

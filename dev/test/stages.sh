@@ -129,7 +129,7 @@ stage_e2e() {
 }
 
 stage_instances() {
-  dev/conda/fetch.sh mysqldump >/dev/null
+  dev/applications/fetch.sh >/dev/null
   for name in 5.7 8.4; do dev/mysql/fetch.sh "$name" >/dev/null; done
   node_with instances 1.34
   operator_for_instances "$busy_node,replicaCount=2" mysql-8.0 mysql-8.4
@@ -138,9 +138,11 @@ stage_instances() {
 
 stage_benchmark() {
   [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
+  dev/applications/fetch.sh >/dev/null
+  dev/mysql/fetch.sh 8.4 >/dev/null
   node_with benchmark 1.34 "${BATON_BINARY:-$PWD/target/release/baton}"
   operator_for_instances replicaCount=2 mysql-8.4
-  nextest 'binary(=instances) & test(/^benchmark::/)' --run-ignored all --no-capture
+  nextest 'binary(=instances) & test(/^(benchmark|throughput)::/)' --run-ignored all --no-capture
 }
 
 stage_benchmark_backups() {

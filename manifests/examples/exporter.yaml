@@ -1,5 +1,5 @@
 # mysqld_exporter as a sidecar of the instances of the MysqlCluster shop. Needs the chart value users.enabled=true and the
-# Prometheus Operator. When the MysqlUser is ready, set spec.instances.podTemplateName to shop-pods. See docs/instances.md.
+# Prometheus Operator. When the MysqlUser is ready, set spec.instances.podTemplateName to shop-pods. See docs/monitoring.md.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlUser
 metadata:

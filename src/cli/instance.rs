@@ -56,7 +56,7 @@ struct Common {
     /// Directory for the socket and the option files. It must survive a restart of the container.
     #[arg(long, env = "BATON_RUN_DIR", default_value = "/run/baton")]
     run_dir: PathBuf,
-    /// Directory for the temporary files of mysqld.
+    /// Directory for the temporary files of mysqld until the volume has data.
     #[arg(long, env = "BATON_TMP_DIR", default_value = "/tmp")]
     tmp_dir: PathBuf,
     /// Mount point of the volume. The data directory is data/ in it.
@@ -84,6 +84,9 @@ pub(super) struct Run {
     /// Listen address for the readiness probe (/readyz).
     #[arg(long, env = "BATON_READINESS_ADDRESS", default_value_t = all_interfaces(READINESS_PORT))]
     readiness_address: SocketAddr,
+    /// Listen address for MySQL's metrics (/metrics), for example 0.0.0.0:9104. Default: no metrics.
+    #[arg(long, env = "BATON_MYSQL_METRICS_ADDRESS")]
+    mysql_metrics_address: Option<SocketAddr>,
     #[command(flatten)]
     control: Control,
 }
@@ -168,6 +171,7 @@ impl Common {
             manager_tls: control.manager_tls,
             control_address: control.control_address,
             readiness_address: (Ipv6Addr::LOCALHOST, 0).into(),
+            metrics_address: None,
         })
     }
 }
@@ -198,6 +202,7 @@ fn manage(args: Run) -> io::Result<()> {
         pod_ip: args.pod_ip,
         server_tls: std::path::absolute(args.server_tls)?,
         readiness_address: args.readiness_address,
+        metrics_address: args.mysql_metrics_address,
         ..args.common.settings(args.control)?
     };
     block_on(instance::run(settings))?
@@ -223,8 +228,9 @@ fn write_result(path: &Path, text: &str) -> io::Result<()> {
 }
 
 fn check(args: Check) -> io::Result<()> {
+    let volume = std::path::absolute(&args.common.volume)?;
     let (image, config) = args.common.split()?;
-    let result = block_on(image.check(&config))?;
+    let result = instance::check_paths(&volume, &config).and(block_on(image.check(&config))?);
     let text = termination_message(result.map_or_else(CheckResult::Failed, |it| CheckResult::Passed(it.to_string())))?;
     super::print_line(&text);
     write_result(&args.result_file, &text)

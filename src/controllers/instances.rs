@@ -4,7 +4,7 @@
 //! instance that `status.instances` lists as a member, and a rolling update asks for a `MysqlSwitchover`.
 //!
 //! ```text
-//! observe -> state -> plan (in the core) -> status -> steps -> accounts, binary logs
+//! observe -> state -> plan (in the core) -> status -> steps -> role labels, repairs, accounts, binary logs
 //! ```
 
 mod accounts;
@@ -13,6 +13,7 @@ mod binary_logs;
 pub(super) mod certificates;
 pub(super) mod containers;
 pub(super) mod engine_view;
+mod init_sql;
 pub(crate) mod manager;
 pub(crate) mod members;
 mod objects;
@@ -20,7 +21,9 @@ pub(super) mod observe;
 mod options;
 mod pod;
 mod reconcile;
+mod repairs;
 mod restore;
+mod role_labels;
 mod secrets;
 mod spec;
 mod state;

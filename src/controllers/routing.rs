@@ -15,6 +15,7 @@ use std::{
 };
 
 use futures::TryFutureExt;
+use kube::Api;
 use secrecy::ExposeSecret;
 use tokio::{
     sync::watch,
@@ -24,13 +25,14 @@ use tokio::{
 pub(crate) use self::access::RouteAccess;
 use super::tasks::{Task, next_round, send_if_changed, spawn};
 use crate::{
+    api::mysql_cluster::routing::ServiceOptions,
     controllers::{
         cluster::{status::Problem, validate::Desired},
         routing::{
             clients::{consul, dns, haproxy, proxysql},
             external::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
             ownership::{Destination, Slot},
-            services::{ServiceConfig, leftover, readers::Readers},
+            services::{ServiceConfig, leftover, options, readers::Readers},
         },
         shared::Shared,
     },
@@ -72,6 +74,7 @@ enum Route {
     Hostgroups { spec: ProxySqlRoute, groups: Vec<proxysql::Group> },
     Keys { spec: ConsulRoute, to: ServerAddr, epoch: Epoch },
     Readers { spec: ServiceConfig, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+    Options { service: String, options: ServiceOptions },
 }
 
 impl Route {
@@ -84,7 +87,7 @@ impl Route {
                 groups.iter().map(|group| (Slot::proxysql(spec, group.id), group.members.all())).collect()
             }
             Self::Keys { spec, to, .. } => vec![(Slot::consul(spec), [to.clone()].into())],
-            Self::Readers { .. } => Vec::new(),
+            Self::Readers { .. } | Self::Options { .. } => Vec::new(),
         }
     }
 }
@@ -177,6 +180,10 @@ fn service_name(spec: &ServiceConfig) -> String {
     format!("Service {}", spec.service)
 }
 
+fn options_name(service: &str) -> String {
+    format!("the options of Service {service}")
+}
+
 fn proxy_name(name: &str) -> String {
     format!("proxy {name}")
 }
@@ -193,7 +200,8 @@ fn names(desired: &Desired) -> BTreeSet<String> {
     let service = specs.readers.as_ref().map(service_name);
     let proxies = specs.proxies.iter().map(|spec| &spec.name).chain(specs.hostgroups.iter().map(|spec| &spec.name));
     let keys = specs.keys.iter().map(keys_name);
-    proxies.map(|name| proxy_name(name)).chain(keys).chain(dns).chain(service).collect()
+    let options = specs.options.iter().map(|(service, _)| options_name(service));
+    proxies.map(|name| proxy_name(name)).chain(keys).chain(dns).chain(service).chain(options).collect()
 }
 
 /// Returns each route with its target servers. While no primary is known to be writable, the routes for writes are
@@ -218,6 +226,8 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
         let leaving = readers.iter().filter(|addr| desired.leaving.contains_key(*addr)).cloned().collect();
         (service_name(spec), Route::Readers { spec: spec.clone(), to: readers.clone(), leaving })
     }));
+    let options = specs.options.iter().cloned();
+    routes.extend(options.map(|(service, options)| (options_name(&service), Route::Options { service, options })));
     routes
 }
 
@@ -335,6 +345,17 @@ impl RouteController {
                 access.check_free(cluster, &Slot::consul(spec), current).await?;
                 place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
+            Route::Options { service, options } => {
+                let api = Api::namespaced(self.context.shared.low_priority_client.clone(), &cluster.namespace);
+                let uid = self.context.desired.borrow().uid.clone();
+                let applied = Box::pin(options::apply(&api, &uid, service, options)).await;
+                applied.map_err(|error| {
+                    problem(
+                        if error.is_refusal() { "ServiceOptionsRefused" } else { Reason::ApiUnavailable.name() },
+                        &error,
+                    )
+                })
+            }
             Route::Readers { spec, to, leaving } => {
                 match timeout(
                     self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT)),
@@ -376,6 +397,11 @@ impl RouteController {
                 texts.join("; ")
             }
             Route::Readers { to, .. } => joined(to),
+            // The options route no client, so only the condition reports them.
+            Route::Options { .. } => {
+                self.set_problem(result.as_ref().err());
+                return;
+            }
         };
         let changed = self.set_problem(result.as_ref().err());
         if !changed && *result != Ok(true) {
@@ -412,6 +438,9 @@ fn verify_interval(route: &Route) -> Duration {
         Route::Proxy { .. } | Route::Hostgroups { .. } => Duration::from_secs(2),
         Route::Dns { .. } | Route::Keys { .. } => Duration::from_secs(15),
         Route::Readers { .. } => Duration::from_secs(30),
+        Route::Options { options, .. } if *options == ServiceOptions::default() => Duration::from_secs(3600),
+        // The Service may not exist yet.
+        Route::Options { .. } => Duration::from_secs(5),
     }
 }
 

@@ -6,6 +6,7 @@
 //! I/O.
 
 mod account;
+mod copies;
 mod database;
 mod grants;
 mod inherited;

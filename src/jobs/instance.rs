@@ -18,14 +18,20 @@ mod donor;
 mod export;
 pub(super) mod files;
 mod image;
+mod init_sql;
 mod install;
 mod manager;
+mod metrics;
 mod offline;
 mod options;
+mod paths;
+mod privileges;
 mod process;
 mod provision;
 mod purge;
+mod query_logs;
 mod relay;
+mod repair;
 mod replay;
 mod restore;
 mod scratch;
@@ -35,6 +41,7 @@ mod sql;
 mod status;
 mod supervise;
 mod time_zones;
+mod unlogged;
 
 use std::{
     convert::Infallible,
@@ -51,7 +58,7 @@ use tokio::{
 };
 
 use self::{files::Volume, manager::Manager, process::Mysqld};
-pub(crate) use self::{image::Image, install::install};
+pub(crate) use self::{image::Image, install::install, paths::check as check_paths};
 use super::listener;
 use crate::core::instances::settings::Config;
 
@@ -81,6 +88,8 @@ pub(crate) struct Settings {
     pub(crate) control_address: SocketAddr,
     /// Listen address for the readiness probe.
     pub(crate) readiness_address: SocketAddr,
+    /// Listen address for MySQL's metrics, if they are enabled.
+    pub(crate) metrics_address: Option<SocketAddr>,
 }
 
 impl Settings {
@@ -102,6 +111,12 @@ pub(crate) async fn run(settings: Settings) -> io::Result<()> {
     let tls = listener::Tls::new(manager.settings.manager_tls.clone());
     tokio::spawn(listener::serve(control, Some(tls), api::control(Arc::clone(&manager))));
     tokio::spawn(listener::serve(readiness, None, api::readiness(Arc::clone(&manager))));
+    if let Some(address) = manager.settings.metrics_address {
+        match listener::bind(address).await {
+            Ok(port) => drop(tokio::spawn(listener::serve(port, None, metrics::routes(Arc::clone(&manager))))),
+            Err(error) => manager.warn("metrics", Some(format!("the metrics are not served: {error}"))),
+        }
+    }
 
     // The server outlives `operate`, so that it can be shut down. A scratch server is killed when `operate` is dropped.
     let mut server = None;

@@ -9,6 +9,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 
 use super::deadline::{CallError, call};
 use crate::{
@@ -26,6 +27,15 @@ where
 {
     let params = PatchParams::apply(FIELD_MANAGER).force();
     call(what, api.patch(name, &params, &Patch::Apply(object))).await
+}
+
+/// Checks whether `found` has every field of `wanted`. The API server adds defaults.
+pub(crate) fn includes(found: &Value, wanted: &Value) -> bool {
+    match wanted {
+        Value::Object(fields) => fields.iter().all(|(name, value)| includes(&found[name], value)),
+        Value::Array(items) => items.iter().enumerate().all(|(index, item)| includes(&found[index], item)),
+        value => found == value,
+    }
 }
 
 /// Returns an owner reference to the `MysqlCluster`, so that Kubernetes deletes the dependent object together with it.

@@ -16,10 +16,12 @@ use std::{borrow::Cow, fmt::Debug};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use kube::{
     Api, Resource,
-    core::{DynamicResourceScope, ObjectMeta},
+    api::GetParams,
+    core::{DynamicResourceScope, ObjectMeta, Request},
     runtime::watcher::{self, Event},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde_json::Value;
 
 use self::shape::Shape;
 pub(crate) use self::{
@@ -105,6 +107,19 @@ pub(crate) fn lean<K: Resource<DynamicType = ()>, const TRIM: bool>(api: Api<K>)
         Some(namespace) => Api::namespaced_with(api.into_client(), &namespace, &()),
         None => Api::all_with(api.into_client(), &()),
     }
+}
+
+/// Reads an object as [`Lean`], together with its spec as JSON, which also has the fields of [`crate::api::additions`].
+pub(crate) async fn get_with_spec<K: Resource + DeserializeOwned>(
+    api: Api<K>,
+    name: &str,
+) -> kube::Result<Option<(K, Value)>> {
+    let request = Request::new(api.resource_url()).get(name, &GetParams::default());
+    let mut object = match api.into_client().request::<Lean<Value>>(request.map_err(kube::Error::BuildRequest)?).await {
+        Err(kube::Error::Api(status)) if status.is_not_found() => return Ok(None),
+        object => object?.0,
+    };
+    Ok(Some((K::deserialize(&object).map_err(kube::Error::SerdeError)?, object["spec"].take())))
 }
 
 /// Like [`mirror::watch`], but yields trimmed objects.

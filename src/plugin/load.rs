@@ -1,13 +1,5 @@
 //! `kubectl baton load`: streams a dump into the primary through `kubectl exec`, and waits until the replicas have it.
 
-mod rewrite;
-mod rules;
-mod script;
-mod source;
-#[cfg(test)]
-mod tests;
-mod tokens;
-
 use std::{
     collections::BTreeMap,
     fs::File,
@@ -28,10 +20,6 @@ use tokio::{
     time::{Instant, interval_at, timeout},
 };
 
-use self::{
-    rules::{Rules, SYSTEM_SCHEMAS},
-    source::Counted,
-};
 use super::{
     CommandOutcome, PluginError, Session, Target,
     sql::{self, Server, SqlArgs},
@@ -39,14 +27,13 @@ use super::{
 use crate::{
     api::{MysqlCluster, mysql_cluster::instances::status::Membership},
     render::{backups::size, instances},
+    sql_script::{self, CLIENT, Counted, Kind, Rules, SYSTEM_SCHEMAS, identifier},
 };
 
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(5);
 /// Timeout of a short query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Options of the client. In binary mode it passes every byte on, and runs no command of its own such as `system`.
-const CLIENT: [&str; 4] = ["--binary-mode", "--comments", "--max-allowed-packet=1G", "--default-character-set=utf8mb4"];
 /// Selects the accounts that may stay definers. Nobody else could manage the objects of an account with `SYSTEM_USER`.
 const DEFINERS: &str = "SELECT LOWER(CONCAT(User, '@', Host)) FROM mysql.user \
     WHERE (User, Host) NOT IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'SYSTEM_USER')";
@@ -103,7 +90,7 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let primary = Client::on(session, target, &sql::choose(&cluster, &Server::Primary)?.name);
     if let Some(name) = &args.database {
-        primary.query(&format!("CREATE DATABASE IF NOT EXISTS `{}`", name.replace('`', "``")), QUERY_TIMEOUT).await?;
+        primary.query(&format!("CREATE DATABASE IF NOT EXISTS {}", identifier(name)), QUERY_TIMEOUT).await?;
     }
     let database = args.database.iter().map(|name| format!("--database={name}"));
     let (mut child, stdin) = spawn(primary.command().args(CLIENT).args(database))?;
@@ -129,11 +116,11 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
     Ok(CommandOutcome::Done)
 }
 
-/// Runs `sql` with a script on standard input. A dump is changed as by `load`, and any other script is passed on as it is.
+/// Runs `sql` with a script on standard input. A dump is changed as by `load`, and any other script only gets definers.
 pub(crate) async fn pipe(session: &mut Session, target: &Target, args: &SqlArgs) -> Result<CommandOutcome, LoadError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let client = Client::on(session, target, &sql::choose(&cluster, &args.server)?.name);
-    let (mut child, mut stdin) = spawn(client.command().args(&args.mysql))?;
+    let (mut child, stdin) = spawn(client.command().args(sql::with_definers(&cluster, &args.mysql)))?;
     let read_start = || {
         let mut start = vec![0; 4096];
         io::stdin().read(&mut start).map(|count| start[..count].to_vec())
@@ -143,14 +130,14 @@ pub(crate) async fn pipe(session: &mut Session, target: &Target, args: &SqlArgs)
         // With `-e`, the client does not wait for its input.
         status = child.wait() => return Ok(outcome(status?.success())),
     };
-    let contains = |part: &[u8]| start.windows(part.len()).any(|window| window == part);
-    let is_dump = rewrite::HEADERS.into_iter().chain([&b"@MYSQLDUMP_TEMP_LOG_BIN"[..]]).any(contains);
-    let mut input = Cursor::new(start).chain(io::stdin());
+    let is_dump = sql_script::is_dump(&start);
+    let input = Cursor::new(start).chain(io::stdin());
     if is_dump {
         let dump = Dump { input: Box::new(input), total: None };
         return feed(session, &client, dump, (&mut child, stdin)).await.map(outcome);
     }
-    let copy = in_thread(move || io::copy(&mut input, &mut stdin));
+    let mut rules = sql::script_rules(&cluster);
+    let copy = in_thread(move || sql_script::copy(input, BufWriter::new(stdin), &mut rules));
     tokio::select! {
         Err(error) = copy => if error.kind() != ErrorKind::BrokenPipe {
             return Err(error.into());
@@ -201,11 +188,13 @@ async fn feed(
     Dump { input, total }: Dump,
     (child, stdin): (&mut Child, PipeWriter),
 ) -> Result<bool, LoadError> {
-    let mut rules = Rules::new(server.query(DEFINERS, QUERY_TIMEOUT).await?.lines().map(str::to_owned).collect());
+    let mut rules =
+        Rules::new(Kind::Dump, server.query(DEFINERS, QUERY_TIMEOUT).await?.lines().map(str::to_owned).collect());
     let read = Arc::new(AtomicU64::new(0));
     let input = Counted(input, Arc::clone(&read));
     let copy = in_thread(move || {
-        let result = source::decompress(input).and_then(|text| rewrite::copy(text, BufWriter::new(stdin), &mut rules));
+        let result =
+            sql_script::decompress(input).and_then(|text| sql_script::copy(text, BufWriter::new(stdin), &mut rules));
         Ok((result, rules.changes))
     });
     let mut copy = std::pin::pin!(copy);

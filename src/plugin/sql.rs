@@ -1,6 +1,6 @@
 //! `kubectl baton sql`: opens a `mysql` session in the pod of an instance, through `kubectl exec`.
 
-use std::{ffi::OsString, io, process::Command};
+use std::{collections::BTreeSet, ffi::OsString, io, process::Command};
 
 use kube::ResourceExt;
 
@@ -14,6 +14,7 @@ use crate::{
         },
     },
     render::{command, instances},
+    sql_script::{self, Kind, Rules},
 };
 
 /// The instance to connect to.
@@ -44,8 +45,29 @@ pub(crate) struct SqlArgs {
 pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) -> Result<Command, PluginError> {
     let cluster: MysqlCluster = access.get(&args.cluster).await?;
     let mut kubectl = client(access, target, &choose(&cluster, &args.server)?.name, args.terminal);
-    kubectl.args(&args.mysql);
+    kubectl.args(with_definers(&cluster, &args.mysql));
     Ok(kubectl)
+}
+
+/// Returns the rules that give a script's views and stored programs to the administrator, if the cluster has one. With
+/// the session's own account as their definer, they would run with every privilege, and no other account could drop them.
+pub(super) fn script_rules(cluster: &MysqlCluster) -> Rules {
+    match cluster.spec.has_only_instances() {
+        true => Rules::with_administrator(Kind::Other),
+        false => Rules::new(Kind::Other, BTreeSet::new()),
+    }
+}
+
+/// Applies [`script_rules`] to the statements among the client's arguments.
+pub(super) fn with_definers(cluster: &MysqlCluster, arguments: &[OsString]) -> Vec<OsString> {
+    let adapt = |argument: &OsString| {
+        let text = argument.to_str()?;
+        let flag = ["--execute=", "-e"].into_iter().find(|flag| text.starts_with(flag)).unwrap_or_default();
+        let mut adapted = flag.as_bytes().to_vec();
+        sql_script::copy(&text.as_bytes()[flag.len()..], &mut adapted, &mut script_rules(cluster)).ok()?;
+        Some(String::from_utf8(adapted).ok()?.into())
+    };
+    arguments.iter().map(|argument| adapt(argument).unwrap_or_else(|| argument.clone())).collect()
 }
 
 /// Starts the command that runs the `mysql` client in a pod.

@@ -23,6 +23,8 @@ priorityClassName: system-cluster-critical
 podDisruptionBudget:
   clusters: [{ name: shop-mysql, namespace: shop, matchLabels: { app: shop-mysql } }]
 metrics:
+  instancesMonitor:
+    enabled: true
   podMonitor:
     enabled: true
     labels: { release: prometheus }

@@ -331,9 +331,10 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
+  # patch sets the role label.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [create, delete]
+    verbs: [create, patch, delete]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, create, patch, delete]
@@ -341,7 +342,7 @@ rules:
     resources: [secrets]
     verbs: [create, update]
   - apiGroups: [""]
-    resources: [podtemplates]
+    resources: [podtemplates, configmaps]
     verbs: [get]
   - apiGroups: [""]
     resources: [services]
@@ -1047,6 +1048,28 @@ spec:
     - port: metrics
       interval: 15s
 ---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: baton-instances
+  namespace: baton
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  namespaceSelector:
+    any: true
+  selector:
+    matchExpressions:
+      - {key: mysql.baton.dev/instance, operator: Exists}
+  podTargetLabels: [mysql.baton.dev/cluster]
+  podMetricsEndpoints:
+    - port: metrics
+      interval: 15s
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -1248,6 +1271,7 @@ spec:
              variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
              dyn(variables.generated)] : []) +
         [variables.instances.?certificateSecretName.orValue('')] +
+        (variables.instances.?initSql.orValue(null) == null ? [] : variables.instances.?initSql.value()).map(s, s.?secretName.orValue('')) +
         (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
           variables.new.?routing.?consul != variables.old.?routing.?consul)
           ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
@@ -1271,6 +1295,7 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        (variables.instances.?initSql.orValue(null) == null ? [] : variables.instances.?initSql.value()).map(s, s.?configMapName.orValue('')).map(name, name != null, 'configmaps/' + name) +
         variables.hooks.map(h, h.?podTemplateName.orValue('')).map(name, name != null, 'podtemplates/' + name) +
         variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
         variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
@@ -1409,6 +1434,12 @@ spec:
         !variables.export.?volumeClaimName.hasValue() ||
         authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
       message: "a Job mounts failover.export.volumeClaimName, so setting it requires permission to create Jobs in this namespace"
+      reason: Forbidden
+    - expression: >-
+        ['primaryServiceOptions', 'replicaServiceOptions'].all(field, !variables.new.?routing[?field].hasValue() ||
+        !variables.newSource && variables.new.?routing[?field] == variables.old.?routing[?field]) ||
+        authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+      message: "the options of a Service can expose it outside the cluster, so setting them requires permission to create Services in this namespace"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -16,8 +16,10 @@ fn primary_with_unconfirmed_transactions(cluster: &Cluster) {
     cluster.case("the primary crashes with unconfirmed transactions, which are exported before it is rebuilt");
     let (primary, instances, claims) = (cluster.primary(), cluster.instances(), cluster.uids("persistentvolumeclaims"));
     // With the replicas locked out, the writers' next commits reach only the primary's binary log.
-    let user = &cluster.secret("shop-operator")["replication-username"];
-    cluster.sql(&primary, &format!("SET sql_log_bin = 0; ALTER USER {user} ACCOUNT LOCK"));
+    // Baton would repair the account itself, so the password is wrong on their side.
+    let lock_out =
+        "STOP REPLICA IO_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = 'wrong'; START REPLICA IO_THREAD";
+    cluster.replicas().iter().for_each(|replica| drop(until("the change", || cluster.try_sql(replica, lock_out))));
     let kills = "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
     // The statement fails if a listed thread has ended by itself.
     until("the end of the dump threads", || {

@@ -4,6 +4,7 @@ pub mod commands;
 mod faults;
 mod load;
 mod observe;
+pub mod programs;
 
 use std::{cell::RefCell, time::Instant};
 

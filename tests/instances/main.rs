@@ -6,18 +6,23 @@
 
 mod access;
 mod adoption;
+mod applications;
 mod backups;
 mod bad_input;
 mod benchmark;
 mod crashes;
 mod data_loss;
+mod everyday;
 mod fixture;
 mod lifecycle;
 mod loading;
+mod monitoring;
 mod operator;
 mod replacement;
 mod scaling;
 mod smoke;
+mod sql_changes;
 mod storage;
+mod throughput;
 mod updates;
 mod upgrades;

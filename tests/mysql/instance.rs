@@ -1,6 +1,7 @@
 //! Tests the instance manager as a process, with real servers. The tests take the part of the operator.
 
 pub(crate) mod pod;
+mod repairs;
 
 use std::{fs, path::Path, process::Command, time::Instant};
 
@@ -194,7 +195,6 @@ async fn changes_accounts(primary: &Pod, replica: &Pod) {
         "SET GLOBAL read_only = OFF",
         "SET sql_log_bin = 0",
         "STOP REPLICA",
-        "RESET REPLICA ALL",
         "SHUTDOWN",
         "ALTER USER repl IDENTIFIED BY 'x'",
     ] {

@@ -8,13 +8,18 @@ use regex::Regex;
 const MODULES: &[(&str, &[&str])] = &[
     ("telemetry", &["engine"]),
     ("http_client", &[]),
+    ("password_hash", &[]),
+    ("sql_script", &["api"]),
     ("k8s", &["api", "engine", "telemetry", "compat"]),
-    ("controllers", &["api", "backup", "k8s", "mysql", "http_client", "telemetry", "engine"]),
-    ("jobs", &["backup", "controllers", "k8s", "mysql", "http_client", "telemetry", "engine"]),
+    ("controllers", &["api", "backup", "k8s", "mysql", "http_client", "sql_script", "telemetry", "engine"]),
+    (
+        "jobs",
+        &["backup", "controllers", "k8s", "mysql", "http_client", "password_hash", "sql_script", "telemetry", "engine"],
+    ),
     ("render", &["api", "controllers"]),
-    ("plugin", &["render", "controllers", "api", "k8s"]),
+    ("plugin", &["render", "controllers", "api", "k8s", "sql_script"]),
     ("import", &["api"]),
-    ("http", &["render", "api", "engine"]),
+    ("http", &["render", "api", "password_hash", "engine"]),
     ("operator", &["controllers", "http", "k8s", "telemetry", "engine"]),
     (
         "cli",
@@ -77,8 +82,12 @@ fn modules_are_found_in_paths_and_groups() {
 #[test]
 fn modules_use_only_the_layers_below_them() {
     let library = fs::read_to_string(root().join("src/lib.rs")).unwrap();
-    let declared = library.lines().filter(|line| line.starts_with("pub mod ") && line.ends_with(';')).count();
-    assert_eq!(declared, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
+    let declared = library
+        .lines()
+        .filter(|line| line.trim_start_matches("pub ").starts_with("mod ") && line.ends_with(';'))
+        .count();
+    // `compat` only keeps the paths of moved items.
+    assert_eq!(declared - 1, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
     let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
     for (module, allowed) in MODULES {
         let files = [module.to_string(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));

@@ -218,9 +218,10 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   resources: [events]
   verbs: [create, patch]
 {{- if include "baton.instancesEnabled" . }}
+# patch sets the role label.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [create, delete]
+  verbs: [create, patch, delete]
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, create, patch, delete]
@@ -228,7 +229,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   resources: [secrets]
   verbs: [create, update]
 - apiGroups: [""]
-  resources: [podtemplates]
+  resources: [podtemplates, configmaps]
   verbs: [get]
 - apiGroups: [""]
   resources: [services]

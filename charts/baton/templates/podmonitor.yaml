@@ -18,3 +18,33 @@ spec:
     - port: metrics
       interval: {{ .Values.metrics.podMonitor.interval }}
 {{- end }}
+{{- /* Scrapes MySQL's metrics from the instances of every cluster that sets spec.instances.metrics. */ -}}
+{{- if .Values.metrics.instancesMonitor }}
+{{- if .Values.metrics.instancesMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ include "baton.fullname" . }}-instances
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "baton.labels" . | nindent 4 }}
+    {{- with .Values.metrics.instancesMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  namespaceSelector:
+    {{- if .Values.namespaces }}
+    matchNames: {{- toYaml .Values.namespaces | nindent 6 }}
+    {{- else }}
+    any: true
+    {{- end }}
+  selector:
+    matchExpressions:
+      - {key: mysql.baton.dev/instance, operator: Exists}
+  podTargetLabels: [mysql.baton.dev/cluster]
+  podMetricsEndpoints:
+    - port: metrics
+      interval: {{ .Values.metrics.instancesMonitor.interval }}
+{{- end }}
+{{- end }}

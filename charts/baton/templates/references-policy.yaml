@@ -91,6 +91,7 @@ spec:
              variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
              dyn(variables.generated)] : []) +
         [variables.instances.?certificateSecretName.orValue('')] +
+        {{ include "baton.celList" "variables.instances.?initSql" }}.map(s, s.?secretName.orValue('')) +
         {{- range $field, $key := dict "dns" "tsigSecretName" "consul" "secretName" }}
         (variables.new.?routing.?{{ $field }}.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
           variables.new.?routing.?{{ $field }} != variables.old.?routing.?{{ $field }})
@@ -112,6 +113,7 @@ spec:
         (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
         [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
         [variables.instances.?podTemplateName.orValue('')].map(name, name != null, 'podtemplates/' + name) +
+        {{ include "baton.celList" "variables.instances.?initSql" }}.map(s, s.?configMapName.orValue('')).map(name, name != null, 'configmaps/' + name) +
         variables.hooks.map(h, h.?podTemplateName.orValue('')).map(name, name != null, 'podtemplates/' + name) +
         variables.repositories.map(r, r.?volume.?claimName.orValue('')).map(name, name != null, 'persistentvolumeclaims/' + name) +
         variables.repositories.map(r, r.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
@@ -149,6 +151,12 @@ spec:
         !variables.export.?volumeClaimName.hasValue() ||
         authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
       message: "a Job mounts failover.export.volumeClaimName, so setting it requires permission to create Jobs in this namespace"
+      reason: Forbidden
+    - expression: >-
+        ['primaryServiceOptions', 'replicaServiceOptions'].all(field, !variables.new.?routing[?field].hasValue() ||
+        !variables.newSource && variables.new.?routing[?field] == variables.old.?routing[?field]) ||
+        authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+      message: "the options of a Service can expose it outside the cluster, so setting them requires permission to create Services in this namespace"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -5,12 +5,15 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResourceExt, ResourceExt};
+use schemars::{JsonSchema, generate::SchemaSettings};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
     MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation,
-    MysqlRegistration, MysqlSwitchover, MysqlUser, mysql_cluster::instances::defaults::DEPENDENT,
+    MysqlRegistration, MysqlSwitchover, MysqlUser,
+    additions::{InstanceAdditions, UserAdditions},
+    mysql_cluster::instances::defaults::DEPENDENT,
     unsupported::UNSUPPORTED,
 };
 
@@ -28,23 +31,29 @@ pub enum RenderError {
 /// Schema formats that the API server recognizes. It warns about unknown formats.
 const FORMATS: [&str; 4] = ["date-time", "int32", "int64", "double"];
 
+/// Place of the schema of `spec` in a CRD.
+const SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+
 /// Returns all CRDs with normalized schemas, ready to apply.
 ///
 /// # Errors
 /// [`RenderError`] if serialization fails.
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let mut cluster = serde_json::to_value(MysqlCluster::crd())?;
-    if let Some(spec) = cluster.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec") {
+    if let Some(spec) = cluster.pointer_mut(SPEC) {
+        add_fields::<InstanceAdditions>(&mut spec["properties"]["instances"]);
         reject_unsupported(spec);
         remove_dependent_defaults(spec);
     }
+    let mut user = serde_json::to_value(MysqlUser::crd())?;
+    user.pointer_mut(SPEC).into_iter().for_each(add_fields::<UserAdditions>);
     let others = [
         MysqlFailover::crd(),
         MysqlSwitchover::crd(),
         MysqlOperation::crd(),
         MysqlFleet::crd(),
         MysqlRegistration::crd(),
-        MysqlUser::crd(),
+        serde_json::from_value(user)?,
         MysqlDatabase::crd(),
         MysqlBackup::crd(),
         MysqlBackupSchedule::crd(),
@@ -58,6 +67,15 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
         Ok(serde_json::from_value(crd)?)
     });
     normalised.collect()
+}
+
+/// Adds the fields of `T` to the schema of an object.
+fn add_fields<T: JsonSchema>(schema: &mut Value) {
+    let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
+    let mut added = settings.into_generator().into_root_schema_for::<T>().to_value();
+    if let (Value::Object(fields), Value::Object(added)) = (&mut schema["properties"], added["properties"].take()) {
+        fields.extend(added);
+    }
 }
 
 /// Adds the rules of [`UNSUPPORTED`] to the schema of `spec`.

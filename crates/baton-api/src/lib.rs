@@ -9,6 +9,8 @@
 // `printcolumn` attributes with the same type for duplicates.
 #![allow(unreachable_pub, clippy::duplicated_attributes)]
 
+#[doc(hidden)]
+pub mod additions;
 pub mod common;
 pub mod crds;
 pub mod mysql_backup;
@@ -51,7 +53,7 @@ pub const FIELD_MANAGER: &str = "baton";
 pub const FINALIZER_RECOVERY: &str = "mysql.baton.dev/recovery";
 /// Label: name of the `MysqlCluster` that a managed object belongs to.
 pub const LABEL_CLUSTER: &str = "mysql.baton.dev/cluster";
-/// Label on a Service or EndpointSlice: the role of the servers behind it, `primary` or `replica`.
+/// Label on a Service, an EndpointSlice or the pod of an instance: the role of its servers, `primary` or `replica`.
 pub const LABEL_ROLE: &str = "mysql.baton.dev/role";
 /// Label: name of the `MysqlFailover` that a managed object belongs to.
 pub const LABEL_RECORD: &str = "mysql.baton.dev/record";

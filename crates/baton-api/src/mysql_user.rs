@@ -13,6 +13,9 @@ pub const FINALIZER_DROP: &str = "mysql.baton.dev/drop";
 pub const ANNOTATION_USER: &str = "mysql.baton.dev/user";
 /// Annotation on a `MysqlUser` or `MysqlDatabase`. A new value makes Baton check the object at once.
 pub const ANNOTATION_RECONCILE: &str = "mysql.baton.dev/reconcile";
+/// Annotation with which a Secret in another namespace agrees to be filled: the `MysqlUser`, as `NAMESPACE/NAME`.
+#[doc(hidden)]
+pub const ANNOTATION_COPY_OF: &str = "mysql.baton.dev/copy-of";
 
 /// The account, its grants and its Secret.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -102,8 +105,8 @@ fn any_host() -> String {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Grant {
-    /// Name of the database; _ and % are not wildcards. Use "*" for the global privileges PROCESS, REPLICATION CLIENT
-    /// and SHOW DATABASES.
+    /// Name of the database; _ and % are not wildcards. Use "*" for the global privileges PROCESS, REPLICATION CLIENT,
+    /// SHOW DATABASES, REPLICATION SLAVE and FLUSH_TABLES.
     #[schemars(length(min = 1, max = 64))]
     pub database: String,
 
@@ -145,6 +148,10 @@ pub struct MysqlUserStatus {
     /// Created: Baton created the account. Adopted: it existed before. Absent until Baton manages the account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+
+    /// The Secrets of spec.copySecretTo that Baton may have filled, as NAMESPACE/NAME. It empties one that leaves that list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secret_copies: Vec<String>,
 
     /// Ready (the account matches the spec and the Secret), Reconciling (Baton is waiting, usually for the cluster) and
     /// Stalled (an error needs your attention; see the message).

@@ -32,7 +32,6 @@ use crate::{
 const INTERNAL: [(&str, &str, AccountRole); 2] =
     [("", "baton_operator", AccountRole::Operator), ("replication-", "baton_replica", AccountRole::Replication)];
 const NEXT: &str = "next-";
-const ADMINISTRATOR: &str = "baton_admin";
 /// Time within which every operator replica has read a changed Secret, in seconds.
 const REREAD_S: i64 = 25;
 
@@ -63,6 +62,12 @@ impl Generated {
         };
         let admin = account(&self.admin, "", AccountRole::Administrator);
         internal("").into_iter().chain(internal(NEXT)).chain([admin]).flatten().collect()
+    }
+
+    /// Returns the accounts that are in use, without those that a rotation is preparing.
+    pub(super) fn current(&self) -> Vec<Account> {
+        let internal = INTERNAL.map(|(key, _, role)| account(&self.operator, key, role));
+        internal.into_iter().chain([account(&self.admin, "", AccountRole::Administrator)]).flatten().collect()
     }
 
     /// Returns the changes that the primary needs. `in_use` has the user names of all replication channels.
@@ -153,7 +158,7 @@ fn update_admin(
         content.set("password", new_password()?);
         content.made_for = request.unwrap_or_default().to_owned();
     }
-    content.set("username", ADMINISTRATOR);
+    content.set("username", names::ADMINISTRATOR);
     content.set("port", cluster.port().to_string());
     let service = cluster.object.spec.routing.as_ref().and_then(|routing| routing.primary_service.as_ref());
     content.data.extend(service.map(|service| ("host".to_owned(), format!("{service}.{}.svc", cluster.key.namespace))));

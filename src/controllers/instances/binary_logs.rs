@@ -5,8 +5,8 @@ use crate::core::{
     model::{gtid::GtidSet, snapshot::Snapshot},
 };
 
-/// Age at which a binary log is purged, in seconds.
-const KEEP_S: u64 = 86_400;
+/// Age at which a binary log is purged by default, in seconds.
+pub(super) const KEEP_S: u64 = 86_400;
 /// Use of the volume from which binary logs are purged whatever their age, in percent.
 const URGENT_PERCENT: u32 = 90;
 /// Use of the volume from which they are purged even if the archive lacks them, in percent.
@@ -18,12 +18,17 @@ pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
 
 /// Returns the request that purges only what every server has executed, or `None` if some server was never probed.
 /// `archived` is set for a cluster with an archive, whose transactions are kept until the volume is nearly full.
-pub(super) fn purge(snapshot: &Snapshot, volume: Option<Volume>, archived: Option<&GtidSet>) -> Option<Purge> {
+pub(super) fn purge(
+    snapshot: &Snapshot,
+    volume: Option<Volume>,
+    archived: Option<&GtidSet>,
+    keep_s: u64,
+) -> Option<Purge> {
     let servers = snapshot.servers.values().filter(|state| !state.is_binlog_reader());
     let sets: Option<Vec<GtidSet>> = servers.map(|state| Some(state.last.as_ref()?.executed.clone())).collect();
     let archived = archived.filter(|_| volume.is_none_or(|volume| volume.used_percent() < FULL_PERCENT));
     let common = sets?.into_iter().chain(archived.cloned()).reduce(|common, set| common.intersect(&set))?;
-    Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { KEEP_S } })
+    Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { keep_s } })
 }
 
 #[cfg(test)]
@@ -36,6 +41,7 @@ mod tests {
 
     #[test]
     fn unreachable_replica_keeps_the_logs_that_it_needs() {
+        let purge = |snapshot: &Snapshot, volume, archived| purge(snapshot, volume, archived, 7);
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r2").observation.executed = transactions(1, 3);
         cluster.look();
@@ -46,7 +52,7 @@ mod tests {
             purge(&snapshot, full, None),
             Some(Purge { replicated: transactions(1, 3).to_string(), min_age_s: 0 })
         );
-        assert_eq!(purge(&snapshot, None, None).unwrap().min_age_s, KEEP_S);
+        assert_eq!(purge(&snapshot, None, None).unwrap().min_age_s, 7);
         let archived = transactions(1, 2);
         assert_eq!(purge(&snapshot, None, Some(&archived)).unwrap().replicated, archived.to_string());
         let urgent = purge(&snapshot, Some(Volume { total: 100, available: 8 }), Some(&archived));

@@ -133,6 +133,7 @@ impl EngineView {
             redundant: seen.is_some_and(|seen| self.is_redundant(state, seen)),
             errant: self.errant(addr, quarantined),
             replication_error: seen.filter(|_| !primary).and_then(|seen| self.replication_error(seen)),
+            stale: seen.is_some_and(|seen| !primary && self.is_stale(seen)),
             maintenance: policy.maintenance.contains(addr),
             zone: facts.zone,
         })
@@ -153,7 +154,24 @@ impl EngineView {
     fn is_caught_up(&self, seen: &Observation) -> bool {
         let applies =
             |channel: &Channel| channel.applier_running && channel.seconds_behind.is_some_and(|lag| lag <= LAG_S);
-        self.channel(seen).is_some_and(applies) && seen.total().contains(&self.mark)
+        self.channel(seen).is_some_and(applies) && seen.total().contains(&self.mark) && !self.is_stale(seen)
+    }
+
+    /// Checks whether a replica lacks transactions that the primary cannot send. It may still be connected, because the
+    /// primary checks that only when a replica connects.
+    fn is_stale(&self, seen: &Observation) -> bool {
+        self.primary().is_some_and(|(_, primary)| !seen.total().contains(&primary.purged))
+    }
+
+    /// Checks whether a replica's `gtid_executed` was reset: it is empty, or starts later than the primary's.
+    fn was_reset(&self, seen: &Observation) -> bool {
+        let first = |set: &GtidSet, source: &str| set.runs().find(|run| run.0 == source).map(|run| run.1);
+        self.primary().is_some_and(|(_, primary)| {
+            let later = |(source, ..): (&str, u64, u64)| {
+                first(&primary.executed, source).is_some_and(|start| first(&seen.executed, source) > Some(start))
+            };
+            seen.executed.is_empty() && !primary.executed.is_empty() || seen.executed.runs().any(later)
+        })
     }
 
     fn is_redundant(&self, state: &ServerState, seen: &Observation) -> bool {
@@ -185,13 +203,14 @@ impl EngineView {
         let channel = seen.channels.first();
         let applier = channel.filter(|it| !it.applier_running).and_then(|channel| channel.applier_error.as_ref());
         let receiver = channel.filter(|it| it.receiver == Receiver::Stopped).and_then(|it| it.receiver_error.as_ref());
-        let purged =
-            self.channel(seen).is_none() && self.primary().is_some_and(|(_, it)| !seen.total().contains(&it.purged));
         match (applier, receiver.filter(|error| FATAL_FROM_SOURCE.contains(&error.code))) {
             (Some(error), _) => {
                 Some(format!("the applier thread stopped with error {}; see SHOW REPLICA STATUS", error.code))
             }
-            _ if purged => Some("the replica needs binary logs that the primary has purged".to_owned()),
+            _ if self.is_stale(seen) => Some(
+                "the replica lacks transactions that are not in the primary's binary logs (gtid_purged)".to_owned(),
+            ),
+            _ if self.was_reset(seen) => Some("the replica's binary logs and GTIDs were reset".to_owned()),
             (_, Some(error)) => {
                 Some(format!("the receiver thread stopped with error {}; see SHOW REPLICA STATUS", error.code))
             }

@@ -10,7 +10,7 @@ use kube::{Api, Client, ResourceExt};
 
 use super::{objects, pod, restore, spec::Cluster};
 use crate::{
-    api::{LABEL_CLUSTER, mysql_cluster::instances::names, quantity::Quantity},
+    api::{LABEL_CLUSTER, LABEL_ROLE, mysql_cluster::instances::names, quantity::Quantity},
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -55,6 +55,8 @@ pub(super) struct Observed {
     pub(super) checks: Vec<Found<Check>>,
     /// Instances whose pods were created for an earlier `spec.restore`.
     pub(super) outdated_restores: Vec<u32>,
+    /// The role label of each pod that has one.
+    pub(super) roles: BTreeMap<u32, String>,
 }
 
 pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed, CallError> {
@@ -70,7 +72,8 @@ pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed,
             number(&pod.name_any(), pod.labels()).map(|it| (it, found(&pod, pod_state(&pod, cluster.port()))));
         let restore = pod.annotations().get(restore::ANNOTATION_HASH).filter(|it| restore::is_outdated(cluster, it));
         let outdated = restore.and(instance.as_ref()).map(|(number, _)| *number);
-        (instance, pod.labels().contains_key(pod::LABEL_CHECK).then(|| found(&pod, check_state(&pod))), outdated)
+        let role = instance.as_ref().map(|(number, _)| *number).zip(pod.labels().get(LABEL_ROLE).cloned());
+        (instance, pod.labels().contains_key(pod::LABEL_CHECK).then(|| found(&pod, check_state(&pod))), outdated, role)
     };
     let keep_claim = |claim: PersistentVolumeClaim| {
         Some((number(&claim.name_any(), claim.labels())?, found(&claim, claim_state(&claim))))
@@ -79,12 +82,13 @@ pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed,
         call("list the pods", list_selected(&pods, &selector, keep_pod)),
         call("list the PersistentVolumeClaims", list_selected(&claims, &selector, keep_claim)),
     )?;
-    let (pods, checks, outdated): (Vec<_>, Vec<_>, Vec<_>) = pods.into_iter().collect();
+    let (pods, checks, outdated, roles): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = pods.into_iter().collect();
     Ok(Observed {
         pods: pods.into_iter().flatten().collect(),
         claims: claims.into_iter().flatten().collect(),
         checks: checks.into_iter().flatten().collect(),
         outdated_restores: outdated.into_iter().flatten().collect(),
+        roles: roles.into_iter().flatten().collect(),
     })
 }
 
@@ -165,6 +169,13 @@ fn container_problem(container: &ContainerStatus) -> Option<Problem> {
         "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull" => Some(Problem::new(
             Cause::ImagePullFailed,
             format!("image {} cannot be pulled; check its name and the Events of the pod", container.image),
+        )),
+        _ if last.is_some_and(|last| last.reason.as_deref() == Some("OOMKilled")) => Some(Problem::new(
+            Cause::ContainerFailed,
+            format!(
+                "container {} ran out of memory; raise its limit, or lower innodb_buffer_pool_size",
+                container.name
+            ),
         )),
         _ => Some(Problem::new(
             Cause::ContainerFailed,

@@ -65,6 +65,10 @@ impl<'a> PodBuilder<'a> {
         let annotations = metadata.annotations.get_or_insert_default();
         annotations.insert(ANNOTATION_POD_HASH.to_owned(), self.revision.pod_hash.clone());
         annotations.insert("kubectl.kubernetes.io/default-container".to_owned(), names::CONTAINER.to_owned());
+        let scrape = [("scrape", "true".to_owned()), ("port", protocol::METRICS_PORT.to_string())];
+        for (key, value) in scrape.into_iter().filter(|_| self.revision.metrics) {
+            annotations.entry(format!("prometheus.io/{key}")).or_insert(value);
+        }
 
         let mut spec = self.spec(self.server(number));
         let claim = PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None };
@@ -181,6 +185,9 @@ impl<'a> PodBuilder<'a> {
             text("BATON_MYSQL_PORT", self.cluster.port().to_string()),
             EnvVar { name: "POD_IP".to_owned(), value: None, value_from: Some(source) },
         ]);
+        let metrics = Some(("metrics", protocol::METRICS_PORT)).filter(|_| self.revision.metrics);
+        let address = metrics.map(|(_, port)| text("BATON_MYSQL_METRICS_ADDRESS", format!("[::]:{port}")));
+        container.env.get_or_insert_default().extend(address);
         container.volume_mounts.get_or_insert_default().extend([
             mount("data", "/var/lib/mysql", true),
             mount("server-tls", "/etc/baton/server-tls", false),
@@ -209,7 +216,7 @@ impl<'a> PodBuilder<'a> {
             ..Probe::default()
         };
         Container {
-            ports: Some(ports.map(port).into()),
+            ports: Some(ports.into_iter().chain(metrics).map(port).collect()),
             readiness_probe: Some(probe),
             resources: Some(containers::resources(&self.revision.resources)),
             ..container

@@ -13,7 +13,8 @@ use super::{
     engine_view::{EngineView, Marks},
     observe,
     pod::PodBuilder,
-    restore,
+    repairs::{self, Repairs},
+    restore, role_labels,
     spec::Cluster,
     state::{self, Sources},
     status::{self, Rendering},
@@ -37,8 +38,8 @@ use crate::{
         model::id::ClusterKey,
     },
     k8s::{
-        cache::{Lean, lean},
-        deadline::call,
+        cache::get_with_spec,
+        deadline::{CallError, call},
     },
     telemetry::event::{
         Event,
@@ -73,6 +74,9 @@ pub(super) struct InstanceController {
     /// Time since which the primary is lost or a recovery runs.
     disturbed_since: Option<Instant>,
     purged_at: Instant,
+    repairs: Repairs,
+    /// The API server's refusal to label the pods, which blocks nothing.
+    label_refusal: Option<String>,
     /// The warnings about the spec that this process has emitted and that still apply.
     warnings: Vec<String>,
 }
@@ -97,6 +101,8 @@ impl InstanceController {
             failing_since,
             disturbed_since,
             purged_at: Instant::now(),
+            repairs: Repairs::default(),
+            label_refusal: None,
             warnings: Vec::new(),
         }
     }
@@ -125,16 +131,15 @@ impl InstanceController {
     }
 
     async fn try_reconcile(&mut self) -> Result<Duration, Failure> {
-        let api: Api<Lean<MysqlCluster>> =
-            lean(Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace));
-        let object = call("read the MysqlCluster", api.get_opt(&self.key.name)).await?.map(|object| object.0);
-        let Some(object) = object.filter(|object| object.metadata.deletion_timestamp.is_none()) else {
+        let api: Api<MysqlCluster> = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
+        let found = call("read the MysqlCluster", get_with_spec(api, &self.key.name)).await?;
+        let Some((object, spec)) = found.filter(|(object, _)| object.metadata.deletion_timestamp.is_none()) else {
             return Ok(IDLE);
         };
         if object.spec.instances.is_none() {
             return self.forget(object).await.map(|()| IDLE);
         }
-        let Some(mut cluster) = Cluster::new(object) else { return Ok(IDLE) };
+        let Some(mut cluster) = Cluster::new(object, &spec) else { return Ok(IDLE) };
         self.warn(&cluster);
         let prepared = match self.settings.clone() {
             Some(settings) => self.support(&cluster).await.map(|support| (settings, support)),
@@ -207,6 +212,7 @@ impl InstanceController {
             return Ok(BUSY);
         }
         let target = target.as_ref().ok();
+        cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(&cluster, &state)).collect();
         let status =
             Rendering { cluster: &cluster, observed: &observed, state: &state, plan: &plan, target, now }.status();
         self.write_status(&mut cluster, status).await?;
@@ -283,13 +289,18 @@ impl InstanceController {
         result.and(Box::pin(executor.clean_up()).await)
     }
 
-    /// Purges binary logs and updates the accounts. A failure of one does not skip the other.
+    /// Labels the pods, starts repairs, purges binary logs and updates the accounts. A failure of one does not skip the other.
     async fn maintain(
         &mut self,
         executor: &Executor<'_>,
         view: Option<&EngineView>,
         accounts: Option<&mut Generated>,
     ) -> Result<(), Failure> {
+        let labeled = role_labels::update(executor).await;
+        self.label_refusal = labeled.err().filter(CallError::is_forbidden).map(|error| error.to_string());
+        self.repairs.publish(executor);
+        // A recovery may be waiting for a server on which Baton cannot log in.
+        Box::pin(self.repairs.request(executor)).await;
         if executor.state.spec.paused || view.is_some_and(EngineView::is_recovering) {
             return Ok(());
         }

@@ -2,13 +2,15 @@
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use kube::ResourceExt;
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{containers, digest, options};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
+        additions::InstanceAdditions,
         mysql_cluster::{
             DurabilityMode, Instances,
             instances::{
@@ -22,6 +24,7 @@ use crate::{
     core::{
         instances::{
             cause::{Cause, Problem},
+            protocol::METRICS_PORT,
             settings,
             state::{Revision, Spec},
         },
@@ -44,20 +47,26 @@ pub(super) struct Cluster {
     /// The object, with the names of its generated Secrets and Services filled in.
     pub(super) object: MysqlCluster,
     pub(super) spec: Instances,
+    /// The other fields of `spec.instances`.
+    pub(super) additions: InstanceAdditions,
     pub(super) status: MysqlClusterStatus,
     pub(super) rollout: RolloutStatus,
     /// Whether the user has named a Secret with existing accounts.
     pub(super) has_credentials: bool,
+    /// Warnings about the running instances, for the status.
+    pub(super) risks: Vec<String>,
 }
 
 impl Cluster {
-    /// Returns `None` if the cluster has no instances.
-    pub(super) fn new(mut object: MysqlCluster) -> Option<Self> {
+    /// Returns `None` if the cluster has no instances. `spec` is its spec as JSON.
+    pub(super) fn new(mut object: MysqlCluster, spec: &Value) -> Option<Self> {
         let (key, status) = (key_of(&object), object.status.take().unwrap_or_default());
         let credentials = &object.spec.credentials;
         Some(Self {
             has_credentials: !credentials.is_unset() && credentials.secret_name != names::operator_secret(&key.name),
             key,
+            additions: InstanceAdditions::deserialize(&spec["instances"]).ok()?,
+            risks: Vec::new(),
             uid: object.uid().unwrap_or_default(),
             spec: object.spec.instances.clone()?,
             rollout: status.rollout.clone().unwrap_or_default(),
@@ -108,7 +117,10 @@ impl Cluster {
         for (name, value) in &self.spec.config {
             given.extend(options::text(name, value)?.map(|text| (name.clone(), text)));
         }
-        let config = settings::validate(given, memory.and_then(Quantity::amount))?;
+        let mut config = settings::validate(given, memory.and_then(Quantity::amount))?;
+        if let Some(limit) = resources.limits.get("memory").and_then(Quantity::amount) {
+            settings::bound_temporary_tables(&mut config, limit);
+        }
         if json!(config).to_string().len() > CONFIG_MAX {
             return Err(Problem::new(Cause::InvalidConfig, "spec.instances.config is larger than 32 KiB"));
         }
@@ -121,7 +133,16 @@ impl Cluster {
         let restart =
             self.annotation(names::ANNOTATION_RESTART).map(|text| text.chars().take(128).collect()).or_else(last);
         let image = self.spec.image.clone();
-        let pod_hash = digest(&json!([image, resources, template, restart]));
+        let metrics = self.additions.metrics;
+        if metrics && template.is_some_and(uses_metrics_port) {
+            let message =
+                "spec.instances.metrics needs port 9104, which a container of the PodTemplate uses; remove one";
+            return Err(Problem::new(Cause::InvalidSpec, message));
+        }
+        let mut pod_hash = digest(&json!([image, resources, template, restart]));
+        if metrics {
+            pod_hash = digest(&json!([pod_hash, "metrics"]));
+        }
         Ok(RevisionStatus {
             name: digest(&json!([pod_hash, config])),
             pod_hash,
@@ -131,6 +152,7 @@ impl Cluster {
             resources,
             pod_template,
             restart,
+            metrics,
         })
     }
 
@@ -176,6 +198,15 @@ impl Cluster {
     }
 }
 
+fn uses_metrics_port(template: &PodTemplateSpec) -> bool {
+    let containers =
+        template.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
+    let sidecars = containers.filter(|container| container.name != names::CONTAINER);
+    sidecars
+        .flat_map(|container| container.ports.iter().flatten())
+        .any(|port| port.container_port == i32::from(METRICS_PORT))
+}
+
 /// Converts a stored revision for the planner.
 pub(super) fn revision(stored: &RevisionStatus) -> Revision {
     Revision {
@@ -189,8 +220,6 @@ pub(super) fn revision(stored: &RevisionStatus) -> Revision {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use serde_json::Value;
-
     use super::*;
 
     /// Returns the cluster `prod/shop` with `more` merged into the shortest `spec.instances`.
@@ -199,7 +228,7 @@ pub(super) mod tests {
         json_patch::merge(&mut instances, more);
         let metadata = json!({ "name": "shop", "namespace": "prod", "uid": "1" });
         let object = json!({ "metadata": metadata, "spec": { "instances": instances } });
-        Cluster::new(serde_json::from_value(object).unwrap()).unwrap()
+        Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap()
     }
 
     /// A different hash would make an upgrade of the operator restart every database.
@@ -221,6 +250,16 @@ pub(super) mod tests {
             cluster(&json!({ "config": { "sql_mode": ["a"] } })).target(None).unwrap_err().cause,
             Cause::InvalidConfig
         );
+    }
+
+    #[test]
+    fn memory_limit_bounds_temporary_tables_unless_the_user_does() {
+        let bound = |config: Value| {
+            let target =
+                cluster(&json!({ "resources": { "limits": { "memory": "1Gi" } }, "config": config })).target(None);
+            target.unwrap().config["temptable_max_ram"].clone()
+        };
+        assert_eq!([bound(json!({})), bound(json!({ "temptable-max-ram": "1G" }))], ["67108864", "1G"]);
     }
 
     #[test]

@@ -25,6 +25,8 @@ use crate::{
 
 /// Maximum length of a problem's message, in bytes.
 const MESSAGE_MAX: usize = 1024;
+/// Maximum number of warnings about the running instances in a message.
+const RISKS_MAX: usize = 4;
 
 /// Returns the record of an instance, and its last fault with the age of that fault in milliseconds.
 pub(super) fn record(stored: &InstanceStatus, now: Timestamp) -> (Record, Option<(Cause, u64)>) {
@@ -170,7 +172,10 @@ fn with_rollout(
         (None, Some(progress)) => (Truth::False, "InProgress", progress),
         (None, None) => (Truth::True, names::UP_TO_DATE, "all instances work and match the spec"),
     };
-    let warnings = warnings::of(cluster).into_iter().map(|warning| format!("; warning: {warning}"));
+    let warnings = warnings::of(cluster)
+        .into_iter()
+        .chain(cluster.risks.iter().take(RISKS_MAX).cloned())
+        .map(|warning| format!("; warning: {warning}"));
     let message: String = std::iter::once(message.to_owned()).chain(warnings).collect();
     let wanted = [DesiredCondition::new(names::UP_TO_DATE, truth, reason, &message)];
     let mut conditions =

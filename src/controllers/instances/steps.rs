@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     InstanceSettings,
     accounts::Generated,
-    admission,
+    admission, init_sql,
     manager::Managers,
     objects,
     observe::{Found, Observed},
@@ -30,7 +30,7 @@ use crate::{
         instances::{
             cause::{Cause, Problem},
             plan::{Step, size_for_new_claim},
-            protocol::{self, Accounts, CloneRequest, Report},
+            protocol::{self, Accounts, CloneRequest, Initialize, Report},
             state::{Instance, State},
         },
         model::id::ServerAddr,
@@ -174,7 +174,13 @@ impl Executor<'_> {
                     "the restored data is gone; delete the MysqlCluster, and apply it again with spec.restore";
                 Err(Problem::new(Cause::RestoreFailed, message).into())
             }
-            None => self.send(number, protocol::BOOTSTRAP, &accounts).await,
+            None if self.cluster.additions.init_sql.is_empty() => {
+                self.send(number, protocol::BOOTSTRAP, &accounts).await
+            }
+            None => {
+                let scripts = Box::pin(init_sql::read(&self.shared.low_priority_client, self.cluster)).await?;
+                self.send(number, protocol::INITIALIZE, &Initialize { accounts, scripts }).await
+            }
         }
     }
 

@@ -15,7 +15,10 @@ use crate::{
         cause::{Cause, Problem},
         plan::Step,
     },
-    k8s::{apply::apply, deadline::call},
+    k8s::{
+        apply::{apply, includes},
+        deadline::call,
+    },
 };
 
 /// Interval at which the objects are read again while the cluster does not change.
@@ -102,15 +105,6 @@ where
         }
         Some(found) if includes(&json!(found), &json!(wanted)) => Ok(()),
         _ => Ok(apply(&api, &name, "apply a Service or PodDisruptionBudget", &wanted).await.map(drop)?),
-    }
-}
-
-/// Checks whether `found` has every field of `wanted`. The API server adds defaults.
-fn includes(found: &Value, wanted: &Value) -> bool {
-    match wanted {
-        Value::Object(fields) => fields.iter().all(|(name, value)| includes(&found[name], value)),
-        Value::Array(items) => items.iter().enumerate().all(|(index, item)| includes(&found[index], item)),
-        value => found == value,
     }
 }
 

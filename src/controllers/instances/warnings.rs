@@ -31,7 +31,10 @@ pub(super) fn of(cluster: &Cluster) -> Vec<String> {
     let rounded = spec.config.iter().filter(|(_, value)| options::may_be_rounded(value)).map(|(name, _)| {
         format!("spec.instances.config.{name} is too large for Kubernetes to store exactly; put it in quotes")
     });
-    images.chain(resources).chain(sizes).chain(empty).chain(rounded).take(WARNINGS_MAX).collect()
+    let unused = !cluster.additions.init_sql.is_empty() && !cluster.object.spec.has_only_instances();
+    let unused =
+        unused.then(|| "spec.instances.initSql has no effect, because the instances clone existing servers".to_owned());
+    images.chain(unused).chain(resources).chain(sizes).chain(empty).chain(rounded).take(WARNINGS_MAX).collect()
 }
 
 /// Warns about an image whose tag can move to another release series.

@@ -79,6 +79,9 @@ pub struct ExternalRoutes {
     pub keys: Vec<ConsulRoute>,
     /// The Service that points to the replicas.
     pub readers: Option<ServiceConfig>,
+    /// The name and the options of each Service.
+    #[doc(hidden)]
+    pub options: Vec<(String, crate::api::mysql_cluster::routing::ServiceOptions)>,
 }
 
 impl ExternalRoutes {

@@ -7,6 +7,7 @@
 
 pub mod leftover;
 pub mod objects;
+pub(crate) mod options;
 pub mod readers;
 
 // Former module paths, kept so that programs written for earlier releases still compile.

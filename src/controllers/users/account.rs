@@ -24,12 +24,19 @@ pub(super) struct Account {
     pub(super) password_age_s: u64,
     /// Whether the account has a secondary password.
     pub(super) has_old_password: bool,
+    /// The attribute that names the `MysqlUser` which created the account. It is empty if there is none.
+    pub(super) creator: String,
     pub(super) grants: Grants,
 }
 
 /// Checks whether the server has `RETAIN CURRENT PASSWORD`.
 pub(super) fn has_dual_passwords(version: Version) -> bool {
     version.mysql_since((8, 0, 14))
+}
+
+/// Checks whether accounts have attributes.
+pub(super) fn has_attributes(version: Version) -> bool {
+    version.mysql_since((8, 0, 21))
 }
 
 /// Returns the host parts of all accounts with this user name, in lower case.
@@ -51,14 +58,17 @@ pub(super) async fn read(primary: &mut Primary, user: &str, host: &str) -> Resul
     } else {
         "0"
     };
+    let creator =
+        if has_attributes(primary.version()) { "User_attributes->>'$.metadata.batonMysqlUser'" } else { "''" };
     let query = format!(
         "SELECT plugin, HEX(authentication_string), ssl_type, max_user_connections, account_locked, \
-         TIMESTAMPDIFF(SECOND, password_last_changed, NOW()), {old_password} FROM mysql.user \
+         TIMESTAMPDIFF(SECOND, password_last_changed, NOW()), {old_password}, {creator} FROM mysql.user \
          WHERE User = {} AND Host = {}",
         quote(user),
         quote(host)
     );
-    let Some([plugin, hash, tls, connections, locked, age, old_password]) = primary.rows(&query).await?.pop() else {
+    let Some([plugin, hash, tls, connections, locked, age, old_password, creator]) = primary.rows(&query).await?.pop()
+    else {
         return Ok(None);
     };
     let grants = grants(primary, user, host).await?;
@@ -74,6 +84,7 @@ pub(super) async fn read(primary: &mut Primary, user: &str, host: &str) -> Resul
         locked: locked == "Y",
         password_age_s: age.parse().unwrap_or_default(),
         has_old_password: old_password == "1",
+        creator,
         grants,
     }))
 }

@@ -1,7 +1,7 @@
 //! The privileges that a `MysqlUser` may have, and the statements that turn one set of grants into another.
 //!
-//! Privileges come from an allow list. Anything else could write to a fenced server, read password hashes or the
-//! replication password, or obtain further privileges.
+//! Privileges come from an allow list. Anything else could write to a fenced server, read the replication
+//! password, or obtain further privileges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,9 @@ use crate::api::mysql_user::Grant;
 
 /// Allowed global privileges.
 const GLOBAL: [&str; 3] = ["PROCESS", "REPLICATION CLIENT", "SHOW DATABASES"];
+/// Further global privileges, for binlog readers and consistent dumps. An account that has them is not adopted, because it
+/// may be the one with which replicas connect.
+const READER: [&str; 2] = ["REPLICATION SLAVE", "FLUSH_TABLES"];
 /// Allowed privileges on a table or a database.
 const TABLE: [&str; 12] = [
     "SELECT",
@@ -140,7 +143,8 @@ pub(super) fn wanted(spec: &[Grant], naming: Naming) -> Result<Grants, Problem> 
     for (index, grant) in spec.iter().enumerate() {
         let field = format!("spec.grants[{index}]");
         let level = level(&field, grant, naming)?;
-        let allowed = level.allowed();
+        let mut allowed = level.allowed();
+        allowed.extend(READER.into_iter().filter(|_| level == Level::Global));
         // `ALL` must mean what it means in MySQL, so it is refused where only some privileges are allowed.
         let allows_all = allowed.len() >= TABLE.len();
         let privileges = grants.entry(level).or_default();
@@ -149,7 +153,9 @@ pub(super) fn wanted(spec: &[Grant], naming: Naming) -> Result<Grants, Problem> 
             match privilege.as_str() {
                 "USAGE" | "" => {}
                 "ALL" | "ALL PRIVILEGES" if allows_all => privileges.extend(allowed.iter().map(|it| (*it).to_owned())),
-                name if allowed.contains(&name) => drop(privileges.insert(privilege)),
+                name if let Some(known) = allowed.iter().find(|it| it.replace('_', " ") == name) => {
+                    privileges.insert((*known).to_owned());
+                }
                 _ => return Err(refusal(&field, written.trim(), grant, &allowed)),
             }
         }
@@ -248,7 +254,7 @@ mod tests {
 
     #[test]
     fn privileges_that_escalate_are_refused() {
-        let global = ["SUPER", "connection_admin", "FILE", "CREATE USER", "SELECT", "ALL", "REPLICATION SLAVE"];
+        let global = ["SUPER", "connection_admin", "FILE", "CREATE USER", "SELECT", "ALL", "RELOAD"];
         let others = [("shop", "GRANT OPTION"), ("MySQL", "SELECT"), ("baton", "ALL"), ("performance_schema", "ALL")];
         for (database, privilege) in global.map(|privilege| ("*", privilege)).into_iter().chain(others) {
             assert_eq!(on(database, privilege).unwrap_err().reason, "PrivilegeRefused", "{privilege} on {database}");
@@ -258,6 +264,13 @@ mod tests {
         {
             assert_eq!(refused(&on(database, privilege).unwrap()), None, "{privilege} on {database}");
         }
+    }
+
+    #[test]
+    fn binlog_reader_can_be_created_but_not_adopted() {
+        let reader = on("*", "replication slave, flush_tables").unwrap();
+        assert_eq!(changes("u", &Grants::new(), &reader)[0].label, "GRANT FLUSH_TABLES, REPLICATION SLAVE ON *.* TO u");
+        assert!(refused(&reader).is_some());
     }
 
     #[test]

@@ -89,6 +89,12 @@ impl Wanted<'_> {
         statements
     }
 
+    /// Returns the statement that records the `creator` in the account, which outlives the object's status.
+    pub(super) fn mark(&self, creator: &str) -> Statement {
+        let attribute = quote(&format!("{{\"batonMysqlUser\": \"{creator}\"}}"));
+        Statement::new(format!("ALTER USER {} ATTRIBUTE {attribute}", self.account), create_user())
+    }
+
     fn with_password(&self, verb: &str, options: &str) -> Statement {
         let text = |password: &str| format!("{verb} USER {} IDENTIFIED BY {password}{options}", self.account);
         let password = quote(self.password.expose_secret());

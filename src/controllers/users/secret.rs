@@ -17,11 +17,15 @@ use crate::{
 };
 
 /// The keys that Baton maintains in a generated Secret. Other keys are left alone.
-const KEYS: [&str; 8] = ["username", "password", "host", "replica-host", "port", "database", "uri", "ca.crt"];
+pub(super) const KEYS: [&str; 8] =
+    ["username", "password", "host", "replica-host", "port", "database", "uri", "ca.crt"];
 /// Longest password that `caching_sha2_password` accepts, in bytes.
 const PASSWORD_LEN_MAX: usize = 256;
 /// The characters that are percent-encoded in a URI.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The keys and values of a Secret.
+pub(super) type Content = BTreeMap<String, ByteString>;
 
 /// The addresses and the CA with which clients connect to a cluster.
 #[derive(Debug)]
@@ -165,7 +169,7 @@ fn api(client: &Client, user: &MysqlUser) -> Api<Secret> {
     Api::namespaced(client.clone(), &user.namespace().unwrap_or_default())
 }
 
-fn params() -> PostParams {
+pub(super) fn params() -> PostParams {
     PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
 }
 
@@ -196,7 +200,7 @@ fn stored_password(name: &str, secret: &Secret) -> Result<Option<SecretString>, 
 }
 
 /// Returns the values of those [`KEYS`] that apply.
-fn content(user: &MysqlUser, password: &str, endpoint: &Endpoint) -> BTreeMap<String, ByteString> {
+pub(super) fn content(user: &MysqlUser, password: &str, endpoint: &Endpoint) -> Content {
     let named = user.spec.grants.iter().map(|grant| grant.database.as_str());
     let databases: BTreeSet<_> = named.filter(|name| !name.contains('*') && !is_system_schema(name)).collect();
     let database = databases.first().copied().filter(|_| databases.len() == 1);

@@ -4,9 +4,7 @@ use secrecy::SecretString;
 
 use super::problem::Problem;
 use crate::mysql::dialect::quote;
-
-/// Schemas of MySQL and Baton, which no `MysqlDatabase` or grant may name.
-pub(super) const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "sys", "information_schema", "performance_schema", "baton"];
+pub(super) use crate::sql_script::{SYSTEM_SCHEMAS, identifier};
 
 /// A statement that changes the primary.
 #[derive(Debug, Clone)]
@@ -43,11 +41,6 @@ impl Needs {
             Self::Grant(privileges) => format!("GRANT {privileges} TO {account} WITH GRANT OPTION"),
         }
     }
-}
-
-/// Quotes a name as an SQL identifier.
-pub(super) fn identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 /// Quotes a user and a host as an SQL account name.

@@ -15,7 +15,7 @@ use crate::{
         mysql_user::{FINALIZER_DROP, Origin},
     },
     k8s::{
-        cache::{Lean, lean},
+        cache::{Lean, get_with_spec, lean},
         conditions::{self, DesiredCondition},
         deadline::{CallError, call},
     },
@@ -24,6 +24,8 @@ use crate::{
 /// An object as the API server last returned it.
 pub(super) struct Stored<K> {
     pub(super) object: K,
+    /// The object's spec as JSON.
+    pub(super) spec: Value,
     pub(super) client: Client,
     /// Whether another object waits to take over the account or database.
     pub(super) has_heir: bool,
@@ -33,9 +35,9 @@ pub(super) struct Stored<K> {
 impl<K: Managed> Stored<K> {
     /// Reads the object. The cached one is trimmed, and may lack the latest `status.origin`.
     pub(super) async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Self>, CallError> {
-        let api: Api<Lean<K>> = lean(Api::namespaced(client.clone(), namespace));
-        let object = call("read the object", api.get_opt(name)).await?;
-        Ok(object.map(|object| Self { object: object.0, client: client.clone(), has_heir: false, api }))
+        let api: Api<K> = Api::namespaced(client.clone(), namespace);
+        let found = call("read the object", get_with_spec(api.clone(), name)).await?;
+        Ok(found.map(|(object, spec)| Self { object, spec, client: client.clone(), has_heir: false, api: lean(api) }))
     }
 
     pub(super) fn has_finalizer(&self) -> bool {
@@ -87,7 +89,7 @@ impl<K: Managed> Stored<K> {
     }
 
     /// Merges `fields` into the status. Returns whether any of them differed.
-    async fn patch_status(&mut self, fields: Value) -> Result<bool, CallError> {
+    pub(super) async fn patch_status(&mut self, fields: Value) -> Result<bool, CallError> {
         let stored = json!(self.object);
         if fields.as_object().into_iter().flatten().all(|(field, value)| stored["status"][field] == *value) {
             return Ok(false);

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::{
     account::{self, Account},
-    database,
+    copies, database,
     grants::{self, Grants, Naming},
-    inherited, password,
+    inherited,
     plan::{self, Wanted},
     primary::Primary,
     problem::Problem,
@@ -21,7 +21,10 @@ use super::{
     stored::Stored,
 };
 use crate::api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin};
-use crate::controllers::optional_kinds::{self, Events};
+use crate::{
+    controllers::optional_kinds::{self, Events},
+    password_hash,
+};
 
 /// Keeps `GRANT` from creating an account without a password on MySQL 5.7, if the account was dropped meanwhile.
 const NO_AUTO_CREATE_USER: &str = "SET SESSION sql_mode = CONCAT(@@session.sql_mode, ',NO_AUTO_CREATE_USER')";
@@ -78,6 +81,8 @@ impl Managed for MysqlUser {
         let is_managed = |host: &str| peers.iter().any(|it| it.manages && it.sql_name == format!("{name}@{host}"));
         let origin = match user.origin() {
             Some(origin) => origin,
+            // The object was deleted together with its cluster, whose volumes were kept.
+            None if found.as_ref().is_some_and(|found| found.creator == creator(&user)) => Origin::Created,
             None => {
                 let namesake = account::hosts(primary, &name).await?.into_iter().find(|host| !is_managed(host));
                 let namesake = namesake.map(|host| account_name(&name, &host));
@@ -100,15 +105,21 @@ impl Managed for MysqlUser {
         let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
         let password = &credentials.password;
         let wanted = Wanted { account: &account, spec: &user.spec, password, grants: &grants, keep_old_s };
-        let statements = match &found {
+        let mut statements = match &found {
             Some(found) => wanted.changes(found, has_password(&account, found, password).await?),
             None => grants::changes(&account, &Grants::new(), &grants),
         };
+        let unmarked = found.as_ref().is_none_or(|found| found.creator != creator(&user));
+        if origin == Origin::Created && unmarked && account::has_attributes(primary.version()) {
+            statements.insert(0, wanted.mark(&creator(&user)));
+        }
         stored.manage(origin).await?;
         if found.is_none() {
             create(stored, primary, &wanted).await?;
         }
-        execute(primary, &statements).await.and(inherits)?;
+        let executed = execute(primary, &statements).await.and(inherits);
+        let content = secret::content(&user, password.expose_secret(), &endpoint);
+        executed.and(Box::pin(copies::update(stored, &content)).await)?;
         let notes = [
             (
                 credentials.generated && endpoint.host.is_none(),
@@ -141,6 +152,11 @@ impl Managed for MysqlUser {
 /// Returns the MySQL user name.
 pub(super) fn user_name(user: &MysqlUser) -> String {
     user.spec.name.clone().unwrap_or_else(|| user.name_any())
+}
+
+/// Returns the text by which an account shows that an object with the same name and deletion policy created it.
+fn creator(user: &MysqlUser) -> String {
+    format!("{}{}", user.name_any(), if user.drops(Origin::Created) { "" } else { " (Retain)" })
 }
 
 /// Returns the host part in lower case, as MySQL stores it.
@@ -184,7 +200,7 @@ async fn missing_databases(user: &MysqlUser, primary: &mut Primary) -> Result<Op
 /// Checks whether `password` is the account's primary password. Hashes on another thread, so that no probe waits.
 async fn has_password(account: &str, found: &Account, password: &SecretString) -> Result<bool, Problem> {
     let (plugin, hash, password) = (found.plugin.clone(), found.hash.clone(), password.clone());
-    let compare = move || password::matches(&plugin, hash.expose_secret(), password.expose_secret().as_bytes());
+    let compare = move || password_hash::matches(&plugin, hash.expose_secret(), password.expose_secret().as_bytes());
     tokio::task::spawn_blocking(compare).await.ok().flatten().ok_or_else(|| {
         let message = format!(
             "the password of {account} is stored by {} in a format that Baton cannot verify; change the account to \

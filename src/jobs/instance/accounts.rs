@@ -4,9 +4,12 @@ use std::{collections::BTreeMap, io};
 
 use rustls::crypto::ring;
 
-use super::sql::{Sql, SqlError};
+use super::{
+    privileges::{self, Privileges},
+    sql::{Sql, SqlError},
+};
 use crate::{
-    core::instances::protocol::{Account, AccountRole, Accounts, Password},
+    core::instances::protocol::{Account, Accounts, Password},
     mysql::dialect::quote,
 };
 
@@ -21,11 +24,11 @@ pub(super) const FINGERPRINTS: &str = "SELECT User, User_attributes->>'$.metadat
 /// Exempts an account from the server's rules for password expiry and reuse.
 const POLICY: &str = "PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY ACCOUNT UNLOCK";
 
-/// The administrator's privileges. `RELOAD` is missing because it allows `RESET REPLICA` and deleting the binary logs,
-/// and `ROLE_ADMIN` because it allows taking any role.
-const ADMINISTRATOR: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, \
-    CREATE TEMPORARY TABLES, LOCK TABLES, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EXECUTE, SHOW_ROUTINE, \
-    EVENT, TRIGGER, SHOW DATABASES, CREATE USER, CREATE ROLE, DROP ROLE, PROCESS, REPLICATION CLIENT";
+/// Removes the requirements and limits that could keep an account from logging in.
+const UNLIMITED: &str = "REQUIRE NONE WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
+    MAX_USER_CONNECTIONS 0";
+/// Attribute of an account that was repaired without the binary log, so that the other servers may still need the repair.
+pub(super) const LOCAL: &str = "batonRepairedLocally";
 
 /// Longest user name that MySQL accepts.
 const USER_LEN_MAX: usize = 32;
@@ -87,18 +90,11 @@ pub(super) async fn apply(sql: &mut Sql, request: &Accounts) -> Result<(), SqlEr
         if stored == Some(&account.fingerprint) {
             continue;
         }
-        let failed = |error: SqlError| {
-            let error = error.without(&account.user, &account.password);
-            SqlError { message: format!("failed to set up the account {}: {error}", account.user), ..error }
-        };
-        // A `CREATE USER` that fails is not logged, but its error would not say what to do.
         let exists = format!("SELECT 1 FROM mysql.user WHERE Host = '%' AND User = {}", quote(&account.user));
         if stored.is_none() && !sql.rows(&exists).await?.is_empty() {
-            return Err(failed(SqlError::other("it exists, and Baton did not create it; rename or drop it")));
+            return Err(failure(account, SqlError::other("it exists, and Baton did not create it; rename or drop it")));
         }
-        for statement in statements(account, stored.is_some()) {
-            sql.execute(&statement).await.map_err(failed)?;
-        }
+        set_up(sql, account).await?;
         tracing::info!(user = account.user, "set up an account");
     }
     for user in request.drop.iter().filter(|user| generated.contains_key(*user)) {
@@ -108,22 +104,61 @@ pub(super) async fn apply(sql: &mut Sql, request: &Accounts) -> Result<(), SqlEr
     Ok(())
 }
 
-/// Builds the statements that create or update an account. The fingerprint is empty until the last one.
-fn statements(account: &Account, exists: bool) -> [String; 3] {
-    let name = format!("{}@'%'", quote(&account.user));
-    let attribute = |fingerprint: &str| format!("ATTRIBUTE '{{\"batonFingerprint\": \"{fingerprint}\"}}'");
-    let (privileges, option) = match account.role {
-        AccountRole::Operator => ("ALL", " WITH GRANT OPTION"),
-        // The administrator cannot alter an account that has `SYSTEM_USER`.
-        AccountRole::Replication => ("REPLICATION SLAVE, REPLICATION CLIENT, SYSTEM_USER", ""),
-        AccountRole::Administrator => (ADMINISTRATOR, " WITH GRANT OPTION"),
+/// Creates or updates an account. Each statement also works on a replica on which the account is in another state. The
+/// fingerprint is empty until the last one.
+pub(super) async fn set_up(sql: &mut Sql, account: &Account) -> Result<(), SqlError> {
+    let name = name(account);
+    let work = async {
+        // A user may have edited the grant tables. Account statements would then fail.
+        sql.execute("FLUSH PRIVILEGES").await?;
+        for statement in reset_login(account, "\"batonFingerprint\": \"\"") {
+            sql.execute(&statement).await?;
+        }
+        let mut grants = Vec::from_iter(privileges::grant_all(&name, account.role));
+        if grants.is_empty() {
+            let held = privileges::held(sql, &name).await?;
+            grants = Privileges::of_server(sql).await?.changes(&name, account.role, &held);
+        }
+        let attribute = format!("\"batonFingerprint\": \"{}\", \"{LOCAL}\": null", account.fingerprint);
+        for statement in grants.into_iter().chain([format!("ALTER USER {name} ATTRIBUTE '{{{attribute}}}'")]) {
+            sql.execute(&statement).await?;
+        }
+        Ok(())
     };
-    let verb = if exists { "ALTER" } else { "CREATE" };
+    work.await.map_err(|error| failure(account, error))
+}
+
+/// Builds the statements of `--init-file` that reset Baton's own accounts among `accounts` on this server alone.
+pub(super) fn reset_locally(accounts: &[Account]) -> String {
+    let reset = |account: &Account| {
+        let attribute = format!("\"batonFingerprint\": \"{}\", \"{LOCAL}\": true", account.fingerprint);
+        let grant = privileges::grant_all(&name(account), account.role)?;
+        Some(reset_login(account, &attribute).into_iter().chain([grant]))
+    };
+    let mode = "SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES'".to_owned();
+    [mode].into_iter().chain(accounts.iter().filter_map(reset).flatten()).map(|line| line + ";\n").collect()
+}
+
+/// Returns the quoted name of a generated account.
+pub(super) fn name(account: &Account) -> String {
+    format!("{}@'%'", quote(&account.user))
+}
+
+/// Builds the statements that let an account log in with its password, and set the members `attribute` of its attribute.
+fn reset_login(account: &Account, attribute: &str) -> [String; 2] {
+    let (name, password) = (name(account), quote(&account.password.0));
+    let attribute = format!("ATTRIBUTE '{{{attribute}}}'");
     [
-        format!("{verb} USER {name} {} {}", identified(&account.password), attribute("")),
-        format!("GRANT {privileges} ON *.* TO {name}{option}"),
-        format!("ALTER USER {name} {}", attribute(&account.fingerprint)),
+        format!("CREATE USER IF NOT EXISTS {name} {} {attribute}", identified(&account.password)),
+        format!(
+            "ALTER USER {name} IDENTIFIED WITH caching_sha2_password BY {password} {UNLIMITED} {POLICY} {attribute}"
+        ),
     ]
+}
+
+fn failure(account: &Account, error: SqlError) -> SqlError {
+    let error = error.without(&account.user, &account.password);
+    SqlError { message: format!("failed to set up the account {}: {error}", account.user), ..error }
 }
 
 fn identified(password: &Password) -> String {
@@ -133,6 +168,7 @@ fn identified(password: &Password) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::instances::protocol::AccountRole;
 
     #[test]
     fn generated_passwords_differ_and_have_every_character_class() {

@@ -21,20 +21,19 @@ use super::{
     manager::Manager,
     options,
     provision::{self, Order},
-    purge,
-    sql::Sql,
+    purge, repair,
     status::{self, Role},
 };
 use crate::{
     backup::protocol::RestoreRequest,
     core::{
-        instances::protocol::{self, Accounts, CloneRequest, ExportState, Phase, Purge, Report},
+        instances::protocol::{self, Accounts, CloneRequest, ExportState, Initialize, Phase, Purge, Repair, Report},
         model::gtid::GtidSet,
     },
 };
 
-/// Maximum size of a request body, in bytes.
-const BODY_MAX: usize = 1 << 20;
+/// Maximum size of a request body, in bytes. The scripts of a new cluster take the most.
+const BODY_MAX: usize = 8 << 20;
 
 type Shared = State<Arc<Manager>>;
 type Refusal = (StatusCode, String);
@@ -45,11 +44,13 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
     Router::new()
         .route(protocol::REPORT, get(report))
         .route(protocol::BOOTSTRAP, post(bootstrap))
+        .route(protocol::INITIALIZE, post(initialize))
         .route(protocol::RESTORE, post(restore))
         .route(protocol::CLONE, post(clone))
         .route(protocol::CONFIGURE, post(configure))
         .route(protocol::ACCOUNTS, post(change_accounts))
         .route(protocol::PURGE, post(purge))
+        .route(protocol::REPAIR, post(start_repair))
         .route(protocol::EXPORT, post(export))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(manager)
@@ -69,8 +70,15 @@ async fn report(State(manager): Shared) -> Reply {
 }
 
 async fn bootstrap(manager: Shared, body: Bytes) -> Reply {
-    let request: Accounts = parse(&body)?;
-    accounts::validate(&request).map_err(invalid)?;
+    create_first_server(manager, Initialize { accounts: parse(&body)?, scripts: Vec::new() }).await
+}
+
+async fn initialize(manager: Shared, body: Bytes) -> Reply {
+    create_first_server(manager, parse(&body)?).await
+}
+
+async fn create_first_server(manager: Shared, request: Initialize) -> Reply {
+    accounts::validate(&request.accounts).map_err(invalid)?;
     submit(manager, Order::Bootstrap(request)).await
 }
 
@@ -105,10 +113,20 @@ async fn change_accounts(manager: Shared, body: Bytes) -> Reply {
         if !Role::read(&manager).await.map_err(|error| failed(error.message))?.is_writable() {
             return Err(conflict("the server is not writable"));
         }
-        let applied = async { accounts::apply(&mut Sql::connect(&manager.login).await?, &request).await };
+        let applied = async { accounts::apply(&mut manager.connect().await?, &request).await };
         applied.await.map_err(|error| failed(error.message))
     };
     change(manager, work).await
+}
+
+async fn start_repair(State(manager): Shared, body: Bytes) -> Reply {
+    let request: Repair = parse(&body)?;
+    accounts::validate(&Accounts { ensure: request.accounts.clone(), drop: Vec::new() }).map_err(invalid)?;
+    if manager.phase() != Phase::Running {
+        return Err(wrong_phase(&manager));
+    }
+    repair::start(Arc::clone(&manager), request);
+    Ok(Json(manager.update(|state| state.report.clone())))
 }
 
 async fn purge(manager: Shared, body: Bytes) -> Reply {

@@ -4,7 +4,7 @@ use std::{convert::Infallible, time::Duration};
 
 use tokio::time::sleep;
 
-use super::{files, manager::Manager, sql::Sql};
+use super::{files, manager::Manager};
 use crate::core::instances::cause::{Cause, Problem};
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ pub(super) async fn reload(manager: &Manager) -> Infallible {
             Ok(texts) => {
                 loaded = None;
                 // The statement has its own session, so that it cannot delay a report.
-                match async { Sql::connect(&manager.login).await?.execute("ALTER INSTANCE RELOAD TLS").await }.await {
+                match async { manager.connect().await?.execute("ALTER INSTANCE RELOAD TLS").await }.await {
                     Ok(()) => {
                         tracing::info!("mysqld loaded its certificate");
                         loaded = Some(texts);

@@ -9,6 +9,7 @@ use super::{
     Settings, files,
     manager::Manager,
     options::{self, CHARACTER_SET, COLLATION},
+    paths,
     sql::{Sql, SqlError},
 };
 use crate::{
@@ -68,7 +69,8 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
     let settings = &manager.settings;
     let mut live = manager.live_options.lock().await;
     let (inherited, before) = (manager.update(|state| state.report.inherited.clone()), manager.effective_config());
-    let (wanted, live_before) = (options::merge(&inherited, &given), live.clone());
+    let (wanted, live_before) = (options::of_server(settings, &inherited, &given), live.clone());
+    files::create_dirs(paths::on_volume(settings.volume(), &wanted)).await.map_err(|error| error.to_string())?;
     let result = set_all(manager, &mut live, &wanted).await;
 
     let applied = differing(&live_before, &live);
@@ -78,7 +80,7 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
         Ok(rejected) => {
             let effective = with_values_of(&given, &before, rejected.keys());
             let mut problem = rejection(rejected);
-            let merged = options::merge(&inherited, &effective);
+            let merged = options::of_server(settings, &inherited, &effective);
             // An unknown option looks like one that needs a restart. It must not keep the server from starting again.
             let valid = if merged == *live { Ok(()) } else { settings.image.validate(&merged).await };
             let effective = if valid.is_ok() { effective } else { only_applied };
@@ -86,20 +88,23 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
             Stored { given, effective, problem }
         }
     };
-    let merged = options::merge(&inherited, &stored.effective);
+    let merged = options::of_server(settings, &inherited, &stored.effective);
+    let path_problem = paths::check(&settings.volume, &stored.effective).err();
     let (path, text) = (settings.image.run_dir.join(options::SERVER_FILE), options::server(settings, &merged));
     let (stored_path, persisted) = (Stored::path(settings), stored.clone());
     let write = move || files::write_json(&stored_path, &persisted).and_then(|()| files::write(&path, &text));
     files::blocking(write).await.map_err(|error| error.to_string())?;
     let restart_required = differing(&live, &merged);
     tracing::info!(?applied, ?restart_required, "changed the options");
-    manager.update(|state| (state.options, state.report.restart_required) = (stored, restart_required));
+    manager.update(|state| {
+        (state.options, state.path_problem, state.report.restart_required) = (stored, path_problem, restart_required)
+    });
     result.map(drop).map_err(|error| format!("failed to change the options: {error}"))
 }
 
 /// Sets every option in which `live` differs from `wanted`, and updates `live`. Returns the reason for each rejected one.
 async fn set_all(manager: &Manager, live: &mut Config, wanted: &Config) -> Result<Config, SqlError> {
-    let mut sql = Sql::connect(&manager.login).await?;
+    let mut sql = manager.connect().await?;
     let (mut names, mut rejected) = (differing(live, wanted), Config::new());
     // One option can limit another, as `innodb_io_capacity_max` does, so rejected ones get a second attempt.
     for _ in 0..2 {

@@ -51,7 +51,7 @@ fn start(manager: &Manager, request: &Export) -> Result<JoinHandle<Result<(), St
     let login = &manager.login;
     let order = ExportRequest {
         server: request.server.parse::<ServerAddr>().map_err(|error| format!("invalid server: {error}"))?,
-        account: Account { user: login.user.to_owned(), password: SecretString::from(login.password.0.clone()) },
+        account: Account { user: login.user.clone(), password: SecretString::from(login.password.0.clone()) },
         tls: Tls::new(TlsMode::Preferred, None, None, BTreeMap::new()),
         extra: request.set.parse::<GtidSet>().map_err(|error| error.to_string())?,
         cluster: request.cluster.clone(),

@@ -47,6 +47,11 @@ impl Volume<'_> {
         self.0.join("files")
     }
 
+    /// Returns the directory for `tmpdir`. On the node's disk, a large `ALTER TABLE` would get the pod evicted.
+    pub(super) fn temporary_files(self) -> PathBuf {
+        self.0.join("tmp")
+    }
+
     /// Returns the file with the options that were taken over from a donor.
     pub(super) fn inherited(self) -> PathBuf {
         self.0.join("inherited.json")
@@ -133,6 +138,11 @@ pub(in crate::jobs) fn read_tls(folder: &Path) -> io::Result<[Vec<u8>; 3]> {
 /// Creates a directory unless it exists.
 pub(super) fn create_dir(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path).map_err(failed("create", path))
+}
+
+/// Creates the directories that do not exist, on another thread.
+pub(super) async fn create_dirs(paths: Vec<PathBuf>) -> io::Result<()> {
+    blocking(move || paths.iter().try_for_each(|path| create_dir(path))).await
 }
 
 /// Deletes a file or a directory tree, if it exists.

@@ -46,6 +46,11 @@ impl Image {
         self.run_dir.join("scratch.sock")
     }
 
+    /// Returns the option file with which the `mysql` client logs in.
+    pub(super) fn client_file(&self) -> PathBuf {
+        self.run_dir.join("client.cnf")
+    }
+
     pub(super) fn init_file(&self) -> PathBuf {
         self.run_dir.join("init.sql")
     }

@@ -1,28 +1,34 @@
 //! The state that the lifecycle of an instance shares with the request handlers.
 
 use std::{
+    collections::BTreeMap,
     io,
     sync::{Mutex, PoisonError},
 };
 
-use tokio::sync::{Mutex as AsyncMutex, oneshot};
+use jiff::Timestamp;
+use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot};
 
 use super::{
     Settings, accounts,
     configure::Stored,
     export::Job,
-    files,
+    files, options,
     provision::Order,
-    sql::{Login, Sql, SqlError},
+    repair,
+    sql::{KeptSession, Login, Sql, SqlError},
 };
 use crate::{
     backup::Progress,
     core::instances::{
         cause::Problem,
-        protocol::{Phase, Report},
+        protocol::{Notice, Phase, Report},
         settings::Config,
     },
 };
+
+/// Number of notices in a report.
+const NOTICES_MAX: usize = 16;
 
 /// An instance manager.
 #[derive(Debug)]
@@ -39,8 +45,12 @@ pub(super) struct Manager {
     pub(super) export: AsyncMutex<Option<Job>>,
     /// Step of the running restore or backup.
     pub(super) progress: Progress,
-    /// The session for short queries. It stays open, so that it also works when `max_connections` is reached.
-    session: AsyncMutex<Option<Sql>>,
+    /// The state of the repairs. It is locked while one runs.
+    pub(super) repairs: AsyncMutex<repair::History>,
+    /// Signal to kill the running server and to start it again.
+    pub(super) restart: Notify,
+    /// The session for short queries.
+    session: KeptSession,
     state: Mutex<State>,
 }
 
@@ -53,6 +63,18 @@ pub(super) struct State {
     pub(super) options: Stored,
     /// Failure to load a renewed server certificate.
     pub(super) certificate_problem: Option<Problem>,
+    /// Paths in the user's options that were replaced by their defaults.
+    pub(super) path_problem: Option<Problem>,
+    /// Lasting failure of the repairs.
+    pub(super) repair_problem: Option<Problem>,
+    /// The warnings of the report, by topic.
+    pub(super) warnings: BTreeMap<&'static str, String>,
+    /// Number of bytes of each query log that have been copied.
+    pub(super) logs_copied: [u64; 2],
+    /// Statements that the next start runs without the binary log.
+    pub(super) local_repair: String,
+    /// The account that the manager uses while its own is damaged.
+    substitute: Option<Login>,
     /// Receiver of the next order, in [`Phase::Waiting`].
     pub(super) waiting: Option<oneshot::Sender<Order>>,
 }
@@ -65,16 +87,33 @@ impl Manager {
         // `supervise` reads this file again, and reports an error.
         let inherited = files::read_json(&volume.inherited()).ok().flatten().filter(|_| has_data).unwrap_or_default();
         let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
-        let report = Report { has_data, inherited, restored, ..Report::default() };
-        let state = State { report, options: Stored::load(&settings)?, certificate_problem: None, waiting: None };
+        let report = Report { has_data, inherited, restored, repairs: true, ..Report::default() };
+        let state = State {
+            report,
+            options: Stored::load(&settings)?,
+            certificate_problem: None,
+            path_problem: None,
+            repair_problem: None,
+            warnings: BTreeMap::new(),
+            logs_copied: [0; 2],
+            local_repair: String::new(),
+            substitute: None,
+            waiting: None,
+        };
         Ok(Self {
-            login: Login { socket: settings.image.socket(), user: accounts::MANAGER, password: accounts::password()? },
+            login: Login {
+                socket: settings.image.socket(),
+                user: accounts::MANAGER.to_owned(),
+                password: accounts::password()?,
+            },
             settings,
             live_options: AsyncMutex::default(),
             accounts: AsyncMutex::default(),
             export: AsyncMutex::default(),
             progress: Progress::default(),
-            session: AsyncMutex::default(),
+            repairs: AsyncMutex::default(),
+            restart: Notify::new(),
+            session: KeptSession::default(),
             state: Mutex::new(state),
         })
     }
@@ -109,20 +148,50 @@ impl Manager {
         self.update(|state| state.options.effective.clone())
     }
 
-    /// Runs an idempotent statement on the shared session. The operator kills that session when it fences the server,
-    /// so the statement is repeated once on a new one.
+    /// Publishes something that the manager has noticed or done.
+    pub(super) fn notice(&self, reason: &str, message: String) {
+        tracing::warn!(reason, detail = message, "the instance has a notice");
+        let notice = Notice { at_us: Timestamp::now().as_microsecond(), reason: reason.to_owned(), message };
+        self.update(|state| {
+            let notices = &mut state.report.notices;
+            notices.push(notice);
+            notices.drain(..notices.len().saturating_sub(NOTICES_MAX));
+        });
+    }
+
+    /// Sets or clears the warning about `topic`.
+    pub(super) fn warn(&self, topic: &'static str, message: Option<String>) {
+        self.update(|state| match message {
+            Some(message) => state.warnings.insert(topic, message),
+            None => state.warnings.remove(topic),
+        });
+    }
+
+    /// Returns the account to use on the running server.
+    pub(super) fn current_login(&self) -> Login {
+        self.update(|state| state.substitute.clone()).unwrap_or_else(|| self.login.clone())
+    }
+
+    /// Replaces the manager's own account, or returns to it. `kubectl baton sql` follows.
+    pub(super) fn substitute(&self, login: Option<Login>) -> io::Result<()> {
+        self.update(|state| state.substitute = login);
+        let Login { user, password, socket } = self.current_login();
+        files::write(&self.settings.image.client_file(), &options::client(&user, &password.0, &socket))
+    }
+
+    /// Opens a session on the running server.
+    pub(super) async fn connect(&self) -> Result<Sql, SqlError> {
+        Sql::connect(&self.current_login()).await
+    }
+
+    /// Runs an idempotent statement on the shared session.
     pub(super) async fn query(&self, text: &str) -> Result<Vec<Vec<String>>, SqlError> {
-        let mut kept = self.session.lock().await;
-        // The session is out of its place while it is used. If the caller gives up, no late response is left in it.
-        if let Some(mut sql) = kept.take()
-            && let Ok(rows) = sql.rows(text).await
-        {
-            *kept = Some(sql);
-            return Ok(rows);
-        }
-        let mut sql = Sql::connect(&self.login).await?;
-        let rows = sql.rows(text).await;
-        *kept = Some(sql).filter(|_| !rows.as_ref().is_err_and(|error| error.code.is_none()));
-        rows
+        let login = self.current_login();
+        self.session
+            .run(&login, |sql| {
+                let text = text.to_owned();
+                Box::pin(async move { sql.rows(&text).await })
+            })
+            .await
     }
 }

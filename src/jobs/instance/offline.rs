@@ -41,7 +41,8 @@ impl Offline {
         let session = "SET SESSION autocommit = 1, transaction_read_only = 0;\n";
         files::write(&image.init_file(), &[session, &accounts::reset_manager(&login.password)].concat())?;
         process::remove_socket(&login.socket)?;
-        let text = options::offline(image, &manager.settings.volume().partial_clone(), options);
+        files::create_dirs(vec![manager.settings.volume().temporary_files()]).await?;
+        let text = options::offline(image, manager.settings.volume(), options);
         let command =
             image.command("offline.cnf", &text).map_err(|problem| Kind::LocalFailure.error(problem.message))?;
         let mut process = Mysqld::spawn(command)?;

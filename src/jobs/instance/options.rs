@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, path::Path};
 
-use super::{Image, Settings};
+use super::{Image, Settings, files::Volume, paths};
 use crate::core::instances::{
     cause::{Cause, Problem},
     settings::{self, Config, DEFAULTS, FIXED, IMMUTABLE},
@@ -79,6 +79,16 @@ const OFFLINE: &[(&str, &str)] = &[
     ("innodb_flush_log_at_trx_commit", "0"),
 ];
 
+/// Options for running the user's scripts. After a crash they run again on a new data directory.
+const SETUP: &[(&str, &str)] = &[
+    ("skip_networking", "ON"),
+    ("mysqlx", "OFF"),
+    ("super_read_only", "OFF"),
+    ("event_scheduler", "OFF"),
+    ("sync_binlog", "0"),
+    ("innodb_flush_log_at_trx_commit", "0"),
+];
+
 /// Options that make `performance_schema` small.
 const SMALL_PERFORMANCE_SCHEMA: &[(&str, &str)] = &[
     ("performance_schema_accounts_size", "0"),
@@ -117,6 +127,11 @@ pub(super) fn merge(inherited: &Config, config: &Config) -> Config {
     merged
 }
 
+/// Returns the options of the server that a user can change: those of [`merge`], with usable paths.
+pub(super) fn of_server(settings: &Settings, inherited: &Config, config: &Config) -> Config {
+    paths::resolve(settings, merge(inherited, config))
+}
+
 /// Returns the name of an option without the prefix `loose_`.
 pub(super) fn strict(name: &str) -> &str {
     name.strip_prefix("loose_").unwrap_or(name)
@@ -129,7 +144,7 @@ pub(super) fn for_new_data(merged: &Config) -> Config {
     merged.iter().filter(|(name, _)| shapes(strict(name))).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// Builds the option file of the server.
+/// Builds the option file of the server from the result of [`of_server`].
 pub(super) fn server(settings: &Settings, merged: &Config) -> String {
     let (image, volume) = (&settings.image, settings.volume());
     let mut file = OptionFile::new(merged, image, &volume.data());
@@ -144,10 +159,18 @@ pub(super) fn server(settings: &Settings, merged: &Config) -> String {
     }
     file.add_path("socket", &image.socket());
     file.add_path("init_file", &image.init_file());
-    file.add_path("secure_file_priv", &volume.secure_files());
     for (name, path) in [("ssl_cert", "tls.crt"), ("ssl_key", "tls.key"), ("ssl_ca", "ca.crt")] {
         file.add_path(name, &settings.server_tls.join(path));
     }
+    file.0
+}
+
+/// Builds the option file with which a new data directory runs the user's scripts. It is that of the server, but
+/// writable and without network.
+pub(super) fn setup(settings: &Settings, merged: &Config) -> String {
+    let mut file = OptionFile(server(settings, merged));
+    file.add_path("datadir", &settings.volume().scratch());
+    file.add_all(SETUP);
     file.0
 }
 
@@ -157,6 +180,7 @@ pub(super) fn validation(image: &Image, merged: &Config) -> String {
     file.add_all(FIXED);
     file.add_plugins();
     file.add("secure_file_priv", "NULL");
+    file.add_path("tmpdir", &image.tmp_dir);
     file.0
 }
 
@@ -164,6 +188,7 @@ pub(super) fn validation(image: &Image, merged: &Config) -> String {
 pub(super) fn scratch(settings: &Settings, options: &Config) -> [String; 2] {
     let mut initialize = OptionFile::new(options, &settings.image, &settings.volume().scratch());
     initialize.add_all(SCRATCH);
+    initialize.add_path("tmpdir", &settings.image.tmp_dir);
     initialize.add("server_id", &settings.server_id.to_string());
     initialize.add_path("socket", &settings.image.scratch_socket());
     let mut running = OptionFile(initialize.0.clone());
@@ -174,9 +199,10 @@ pub(super) fn scratch(settings: &Settings, options: &Config) -> [String; 2] {
     [initialize.0, running.0]
 }
 
-/// Builds the option file of a server that opens the clone or the restored backup in `data`.
-pub(super) fn offline(image: &Image, data: &Path, options: &Config) -> String {
-    let mut file = OptionFile::new(options, image, data);
+/// Builds the option file of a server that opens the clone or the restored backup on `volume`.
+pub(super) fn offline(image: &Image, volume: Volume<'_>, options: &Config) -> String {
+    let mut file = OptionFile::new(options, image, &volume.partial_clone());
+    file.add_path("tmpdir", &volume.temporary_files());
     file.add_all(OFFLINE);
     file.add_all(SMALL_PERFORMANCE_SCHEMA);
     file.add_plugins();
@@ -201,7 +227,6 @@ impl OptionFile {
         let mut file = Self("[mysqld]\n".to_owned());
         options.iter().for_each(|(name, value)| file.add(name, value));
         file.add_path("datadir", data);
-        file.add_path("tmpdir", &image.tmp_dir);
         file.add_path("pid_file", &image.run_dir.join("mysqld.pid"));
         if rustix::process::geteuid().is_root() {
             file.add("user", "root");

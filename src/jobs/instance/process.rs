@@ -1,7 +1,9 @@
 //! A `mysqld` child process, whose log is copied to the container's standard error.
 
 use std::{
+    fs,
     io::{self, BufRead, BufReader, PipeReader, Read, Write},
+    os::unix::process::ExitStatusExt,
     path::Path,
     process::{ExitStatus, Stdio},
     sync::{Arc, Mutex, PoisonError},
@@ -38,22 +40,48 @@ pub(super) struct Mysqld {
     child: Child,
     errors: Arc<Mutex<Errors>>,
     log_ended: CancellationToken,
+    /// Result of [`oom_kills`] at the start.
+    oom_kills: Option<u64>,
 }
 
 /// The way in which a process ended.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Exit(Option<ExitStatus>);
+pub(super) struct Exit {
+    status: Option<ExitStatus>,
+    /// Whether the kernel has killed a process of this container for lack of memory since the process started.
+    out_of_memory: bool,
+}
 
 impl Exit {
     /// Returns the exit code, or `None` after a signal.
     pub(super) fn code(self) -> Option<i32> {
-        self.0?.code()
+        self.status?.code()
     }
 
-    /// Returns `what`, followed by the exit code or the signal.
+    /// Returns `what`, followed by the exit code, or by the signal and its likely cause.
     pub(super) fn describe(self, what: &str) -> String {
-        self.0.map_or_else(|| what.to_owned(), |status| format!("{what} ({status})"))
+        let Some(status) = self.status else { return what.to_owned() };
+        let cause = match status.signal().and_then(Signal::from_named_raw) {
+            Some(Signal::KILL) if self.out_of_memory => {
+                ", because it ran out of memory; raise spec.instances.resources, or lower innodb_buffer_pool_size or \
+                 max_connections"
+            }
+            Some(Signal::KILL) => {
+                ", because another process or the node killed it; check the node's memory and kernel log"
+            }
+            Some(Signal::ILL) => ", because the node's CPU lacks instructions that the image uses",
+            Some(Signal::BUS) => ", usually because a disk has failed or huge pages are missing",
+            _ => "",
+        };
+        format!("{what} ({status}){cause}")
     }
+}
+
+/// Returns the number of processes in this container that the kernel has killed for lack of memory.
+fn oom_kills() -> Option<u64> {
+    let files = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
+    let text = files.into_iter().find_map(|path| fs::read_to_string(path).ok())?;
+    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
 }
 
 /// Builds a `mysqld` command that reads no other option file than `option_file`.
@@ -72,7 +100,8 @@ impl Mysqld {
         // With this variable, RESTART and an in-place clone end the server with exit code 16 instead of an error.
         command.env("MYSQLD_PARENT_PID", std::process::id().to_string()).stderr(writer);
         let child = command.spawn().map_err(files::failed("run", Path::new(command.as_std().get_program())))?;
-        let server = Self { child, errors: Arc::default(), log_ended: CancellationToken::new() };
+        let server =
+            Self { child, errors: Arc::default(), log_ended: CancellationToken::new(), oom_kills: oom_kills() };
         let (errors, ended) = (Arc::clone(&server.errors), server.log_ended.clone());
         thread::Builder::new().name("mysqld-log".to_owned()).spawn(move || {
             copy_log(reader, &errors);
@@ -103,7 +132,7 @@ impl Mysqld {
 
     /// Waits until the process has exited and its log has been read.
     pub(super) async fn exited(&mut self) -> Exit {
-        let exit = Exit(self.child.wait().await.ok());
+        let exit = Exit { status: self.child.wait().await.ok(), out_of_memory: oom_kills() > self.oom_kills };
         let _late = timeout(LOG_TIMEOUT, self.log_ended.cancelled()).await;
         exit
     }
@@ -155,5 +184,20 @@ fn copy_log(log: PipeReader, errors: &Mutex<Errors>) {
         // Keep reading if the container's log fails, or the server would block.
         drop(io::stderr().write_all(&line));
         line.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signal_comes_with_its_likely_cause() {
+        let describe = |signal, out_of_memory| {
+            Exit { status: Some(ExitStatus::from_raw(signal)), out_of_memory }.describe("it died")
+        };
+        assert!(describe(9, true).contains("ran out of memory") && describe(9, false).contains("killed it"));
+        assert!(describe(4, true).contains("CPU lacks instructions"));
+        assert_eq!(describe(1 << 8, false), "it died (exit status: 1)");
     }
 }

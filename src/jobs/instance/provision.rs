@@ -7,6 +7,7 @@ use tokio::{sync::oneshot, time::sleep};
 use super::{
     accounts, clone,
     files::{self, Volume},
+    init_sql,
     manager::Manager,
     options,
     restore::Restorer,
@@ -18,7 +19,7 @@ use crate::{
     backup::protocol::RestoreRequest,
     core::instances::{
         cause::Problem,
-        protocol::{Accounts, CloneProgress, CloneRequest, Phase},
+        protocol::{Accounts, CloneProgress, CloneRequest, Initialize, Phase},
         settings::Config,
     },
     mysql::dialect::promotion,
@@ -32,7 +33,7 @@ const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage
 /// The operator's decision about an empty volume.
 #[derive(Debug)]
 pub(super) enum Order {
-    Bootstrap(Accounts),
+    Bootstrap(Initialize),
     Restore(Box<RestoreRequest>),
     Clone(CloneRequest),
 }
@@ -101,12 +102,15 @@ async fn attempt(
     *ordered = true;
     let volume = manager.settings.volume();
     match order {
-        Order::Bootstrap(accounts) => {
+        Order::Bootstrap(Initialize { accounts, scripts }) => {
             if let Err(error) = bootstrap(manager, scratch, &accounts).await {
                 scratch.process.kill().await;
                 return Err(scratch.process.problem(&format!("failed to create the first server: {error}")));
             }
             scratch.shut_down().await?;
+            if !scripts.is_empty() {
+                Box::pin(init_sql::run(manager, &scripts)).await?;
+            }
             publish(manager, volume.scratch(), None).await
         }
         Order::Restore(request) => {

@@ -31,7 +31,8 @@ impl Scratch {
         files::blocking(move || leftovers.iter().try_for_each(|path| files::remove(path)))
             .await
             .map_err(files::problem)?;
-        let login = Login { socket: image.scratch_socket(), user: "root", password: Password(String::new()) };
+        let login =
+            Login { socket: image.scratch_socket(), user: "root".to_owned(), password: Password(String::new()) };
         process::remove_socket(&login.socket).map_err(files::problem)?;
 
         let [initialize, running] = options::scratch(settings, &options);

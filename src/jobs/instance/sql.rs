@@ -2,8 +2,9 @@
 
 use std::{future::Future, path::PathBuf, time::Duration};
 
+use futures::future::BoxFuture;
 use mysql_async::{Conn, OptsBuilder, Row, prelude::Queryable};
-use tokio::time::timeout;
+use tokio::{sync::Mutex, time::timeout};
 
 use super::image::OLDEST;
 use crate::{
@@ -23,7 +24,7 @@ const PACKET_MAX: usize = 16 << 20;
 #[derive(Debug, Clone)]
 pub(super) struct Login {
     pub(super) socket: PathBuf,
-    pub(super) user: &'static str,
+    pub(super) user: String,
     pub(super) password: Password,
 }
 
@@ -92,7 +93,7 @@ impl Sql {
     pub(super) async fn connect(login: &Login) -> Result<Self, SqlError> {
         let options = OptsBuilder::default()
             .socket(Some(login.socket.to_string_lossy()))
-            .user(Some(login.user))
+            .user(Some(login.user.as_str()))
             .pass(Some(login.password.0.as_str()))
             .prefer_socket(false)
             .stmt_cache_size(0)
@@ -115,6 +116,13 @@ impl Sql {
         Ok(rows.iter().map(texts).collect())
     }
 
+    /// Runs one query and returns each row as pairs of a column name and a text.
+    pub(super) async fn named_rows(&mut self, text: &str) -> Result<Vec<Vec<(String, String)>>, SqlError> {
+        let rows: Vec<Row> = within(TIMEOUT, async { Ok(self.0.query(text).await?) }).await?;
+        let named = |row: &Row| row.columns_ref().iter().map(|it| it.name_str().into_owned()).zip(texts(row)).collect();
+        Ok(rows.iter().map(named).collect())
+    }
+
     /// Executes one or more statements.
     pub(super) async fn execute(&mut self, text: &str) -> Result<(), SqlError> {
         within(TIMEOUT, self.execute_unbounded(text)).await
@@ -123,5 +131,32 @@ impl Sql {
     /// Executes statements for which the caller has its own deadline.
     pub(super) async fn execute_unbounded(&mut self, text: &str) -> Result<(), SqlError> {
         Ok(self.0.query_drop(text).await?)
+    }
+}
+
+/// A session that stays open, so that it also works when `max_connections` is reached.
+#[derive(Debug, Default)]
+pub(super) struct KeptSession(Mutex<Option<Sql>>);
+
+impl KeptSession {
+    /// Runs idempotent work. The operator kills the session when it fences the server, so the work is repeated once on a
+    /// new one.
+    pub(super) async fn run<T>(
+        &self,
+        login: &Login,
+        work: impl for<'a> Fn(&'a mut Sql) -> BoxFuture<'a, Result<T, SqlError>>,
+    ) -> Result<T, SqlError> {
+        let mut kept = self.0.lock().await;
+        // The session is out of its place while it is used. If the caller gives up, no late response is left in it.
+        if let Some(mut sql) = kept.take()
+            && let Ok(result) = work(&mut sql).await
+        {
+            *kept = Some(sql);
+            return Ok(result);
+        }
+        let mut sql = Sql::connect(login).await?;
+        let result = work(&mut sql).await;
+        *kept = Some(sql).filter(|_| !result.as_ref().is_err_and(|error| error.code.is_none()));
+        result
     }
 }

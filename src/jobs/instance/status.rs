@@ -33,7 +33,7 @@ pub(super) struct Role {
     pub(super) read_only: bool,
     offline: bool,
     /// Whether the receiver and the applier of a channel are running.
-    replicating: bool,
+    pub(super) replicating: bool,
     pub(super) has_channel: bool,
     /// Whether a replica is connected. The archiver does not count, because it announces no UUID.
     pub(super) has_replicas: bool,
@@ -75,11 +75,18 @@ pub(super) async fn report(manager: &Manager) -> Report {
     }
     manager.update(|state| {
         state.report.volume = space.ok().and_then(Result::ok).or(state.report.volume);
-        let problems = [&state.report.problem, &state.options.problem, &state.certificate_problem];
+        let problems = [
+            &state.report.problem,
+            &state.options.problem,
+            &state.path_problem,
+            &state.certificate_problem,
+            &state.repair_problem,
+        ];
         let problem = problems.into_iter().flatten().next().cloned();
         Report {
             writable,
             problem,
+            warnings: state.warnings.values().cloned().collect(),
             restoring: manager.progress.text(),
             config: state.options.given.clone(),
             ..state.report.clone()

@@ -1,6 +1,6 @@
 //! Starts the server, always fenced, and starts it again when it exits.
 
-use std::{collections::VecDeque, convert::Infallible, time::Duration};
+use std::{collections::VecDeque, convert::Infallible, io, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
@@ -8,14 +8,16 @@ use super::{
     accounts, certificates,
     files::{self, Volume},
     manager::Manager,
-    options,
+    options, paths,
     process::{self, Mysqld},
+    query_logs,
     sql::SqlError,
-    status,
+    status, unlogged,
 };
 use crate::core::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
+    settings::Config,
 };
 
 /// Exit code with which `mysqld` asks to be restarted, after `RESTART` or an in-place clone.
@@ -63,7 +65,7 @@ pub(super) async fn run(manager: &Manager, server: &mut Option<Mysqld>) -> Infal
         };
         let count = failures.add(Instant::now());
         if crashed && count < CRASH_LOOP {
-            tracing::warn!(error = problem.message, "restarting mysqld");
+            manager.notice("ServerCrashed", format!("{}; restarting it", problem.message));
         } else {
             manager.fail(problem);
         }
@@ -73,28 +75,32 @@ pub(super) async fn run(manager: &Manager, server: &mut Option<Mysqld>) -> Infal
 
 /// Writes the files of the server, and starts its process.
 async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
-    let (settings, login) = (&manager.settings, &manager.login);
-    let root = settings.volume.clone();
-    let inherited = files::blocking(move || {
-        files::create_dir(&Volume(&root).secure_files())?;
-        files::read_json(&Volume(&root).inherited())
-    });
+    let (settings, root) = (&manager.settings, manager.settings.volume.clone());
+    let inherited = files::blocking(move || files::read_json(&Volume(&root).inherited()));
     let inherited = inherited.await.map_err(files::problem)?.unwrap_or_default();
-
-    // The server runs this file before `super_read_only` takes effect, and before it accepts connections.
-    let session = "SET SESSION sql_log_bin = 0, autocommit = 1, transaction_read_only = 0;\n";
-    let init = [session, &accounts::reset_manager(&login.password), UNINSTALL_PLUGINS].concat();
-    let client = options::client(login.user, &login.password.0, &login.socket);
-    files::write(&settings.image.init_file(), &init)
-        .and_then(|()| files::write(&settings.image.run_dir.join("client.cnf"), &client))
-        .and_then(|()| process::remove_socket(&login.socket))
-        .map_err(files::problem)?;
-
-    let mut live = manager.live_options.lock().await;
-    *live = options::merge(&inherited, &manager.effective_config());
-    manager.update(|state| (state.report.inherited, state.report.restart_required) = (inherited, Vec::new()));
+    let (mut live, config) = (manager.live_options.lock().await, manager.effective_config());
+    *live = options::of_server(settings, &inherited, &config);
+    prepare(manager, &live).await.map_err(files::problem)?;
+    let path_problem = paths::check(&settings.volume, &config).err();
+    manager.update(|state| {
+        (state.report.inherited, state.report.restart_required) = (inherited, Vec::new());
+        state.path_problem = path_problem;
+    });
     Mysqld::spawn(settings.image.command(options::SERVER_FILE, &options::server(settings, &live))?)
         .map_err(files::problem)
+}
+
+/// Creates the directories and files that a server with these options needs.
+pub(super) async fn prepare(manager: &Manager, options: &Config) -> io::Result<()> {
+    let (settings, login) = (&manager.settings, &manager.login);
+    files::create_dirs(paths::on_volume(settings.volume(), options)).await?;
+    // The server runs this file before `super_read_only` takes effect, and before it accepts connections.
+    let session = "SET SESSION sql_log_bin = 0, autocommit = 1, transaction_read_only = 0;\n";
+    let repair = manager.update(|state| std::mem::take(&mut state.local_repair));
+    let init = [session, &accounts::reset_manager(&login.password), UNINSTALL_PLUGINS, &repair].concat();
+    files::write(&settings.image.init_file(), &init)?;
+    manager.substitute(None)?;
+    process::remove_socket(&login.socket)
 }
 
 /// Follows a server from its start until it is down.
@@ -113,7 +119,10 @@ async fn watch(manager: &Manager, process: &mut Mysqld) -> Down {
     manager.update(|state| (state.report.phase, state.report.problem) = (Phase::Running, None));
     let exit = tokio::select! {
         exit = process.exited() => exit,
+        () = manager.restart.notified() => return Down::Restart,
         never = certificates::reload(manager) => match never {},
+        never = query_logs::follow(manager) => match never {},
+        never = unlogged::watch(manager) => match never {},
     };
     match exit.code() {
         Some(RESTART) => Down::Restart,

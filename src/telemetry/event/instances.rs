@@ -1,6 +1,6 @@
 //! Telemetry events for the servers that Baton runs.
 
-use baton_core::instances::protocol::Volume;
+use baton_core::instances::protocol::{Notice, Volume};
 
 use crate::{
     core::model::id::ClusterKey,
@@ -99,6 +99,28 @@ impl Event for InstanceStep<'_> {
             &action,
             &format!("{}: {}", self.instance, self.note),
         )]
+    }
+}
+
+/// The manager of an instance has noticed or repaired something.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct InstanceNotice<'a> {
+    pub(crate) cluster: &'a ClusterKey,
+    pub(crate) instance: &'a str,
+    pub(crate) notice: &'a Notice,
+}
+
+impl Event for InstanceNotice<'_> {
+    fn emit(&self, _metrics: &Metrics) {
+        let (Self { cluster, instance, .. }, Notice { reason, message, .. }) = (*self, self.notice);
+        tracing::warn!(%cluster, instance, reason, detail = message, "an instance manager has a notice");
+    }
+
+    fn kubernetes(&self) -> Vec<KubernetesEvent> {
+        // Events that differ only in their note are aggregated into one.
+        let action = format!("Repair/{}/{}", self.instance, self.notice.at_us);
+        let note = format!("{}: {}", self.instance, self.notice.message);
+        vec![KubernetesEvent::new(EventType::Warning, &self.notice.reason, &action, &note)]
     }
 }
 

@@ -59,6 +59,7 @@ impl Installation {
         let resources = ["secrets", "configmaps", "serviceaccounts", "persistentvolumeclaims", "podtemplates"];
         let get = |names: &[&str]| json!({ "apiGroups": [""], "resources": resources, "verbs": ["get"], "resourceNames": names });
         let jobs = json!({ "apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["create"] });
+        let services = json!({ "apiGroups": [""], "resources": ["services"], "verbs": ["create"] });
         let client = super::setup::client().await;
         let apply = async |kind: &str, name: &str, mut object: Value| {
             let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", kind));
@@ -75,7 +76,7 @@ impl Installation {
             ("editor", json!([])),
             ("limited", json!([get(&["own", "shop-operator"]), jobs])),
             ("viewer", json!([get(&[])])),
-            ("owner", json!([get(&[]), jobs])),
+            ("owner", json!([get(&[]), jobs, services])),
         ] {
             apply("Role", user, json!({ "rules": rules })).await;
             apply("RoleBinding", user, binding(user, "Role", user)).await;
@@ -195,6 +196,8 @@ fn references_of_pods(name: &str) -> Vec<(&'static str, Value)> {
     let mut all = vec![
         ("podtemplates", instances(json!({ "podTemplateName": name }))),
         ("secrets", instances(json!({ "certificateSecretName": name }))),
+        ("secrets", instances(json!({ "initSql": [{ "secretName": name }] }))),
+        ("configmaps", instances(json!({ "initSql": [{ "configMapName": name }] }))),
     ];
     for field in ["backup", "restore"] {
         all.extend(
@@ -273,6 +276,9 @@ async fn author_needs_access_to_every_referenced_object() {
     }
     let claim = cluster("own", json!({ "failover": { "export": { "volumeClaimName": "own" } } }));
     chart.refuses("viewer", CLUSTER, &claim, "permission to create Jobs").await;
+    let exposed = json!({ "routing": { "primaryService": "shop", "primaryServiceOptions": { "type": "NodePort" } } });
+    chart.refuses("limited", CLUSTER, &cluster("own", exposed.clone()), "permission to create Services").await;
+    chart.accepts("owner", CLUSTER, &cluster("own", exposed)).await;
     // A template without credentials requires access to all Secrets, because an existing cluster in the fleet would
     // keep its own Secret.
     chart.refuses("limited", FLEET, &fleet(seeds(), json!({ "paused": true })), "secrets/*").await;

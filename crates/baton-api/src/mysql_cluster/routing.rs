@@ -1,6 +1,9 @@
 //! `spec.routing`: the Services, DNS name, proxies and Consul keys through which clients find the servers.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::hooks::Rfc2136;
@@ -24,6 +27,14 @@ pub struct Routing {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 57), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub replica_service: Option<String>,
+
+    /// Type, labels and annotations of the Service for writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_service_options: Option<ServiceOptions>,
+
+    /// Type, labels and annotations of the Service for reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica_service_options: Option<ServiceOptions>,
 
     /// Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
     /// its lag drops to half this value. Default: no limit.
@@ -49,6 +60,50 @@ pub struct Routing {
     /// Consul keys in which Baton publishes the primary's address, in the layout that orchestrator uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul: Option<Consul>,
+}
+
+/// Settings of a Service that Baton creates.
+#[doc(hidden)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || has(self.type) && self.type == 'LoadBalancer'", "loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer"))]
+pub struct ServiceOptions {
+    /// ClusterIP (default), NodePort or LoadBalancer.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub type_: Option<ServiceType>,
+
+    /// Labels to add to the Service.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    #[x_kube(validation = ("!('mysql.baton.dev/cluster' in self || 'mysql.baton.dev/role' in self || 'app.kubernetes.io/managed-by' in self)", "Baton sets the labels mysql.baton.dev/cluster, mysql.baton.dev/role and app.kubernetes.io/managed-by itself"))]
+    pub labels: BTreeMap<String, String>,
+
+    /// Annotations to add to the Service, for example those that make a load balancer internal.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub annotations: BTreeMap<String, String>,
+
+    /// Class of the load balancer. Kubernetes refuses a change while the type is LoadBalancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+
+    /// Networks that may connect through the load balancer, for example 192.0.2.0/24. Default: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 64)))]
+    pub load_balancer_source_ranges: Vec<String>,
+}
+
+/// Type of a Service.
+#[doc(hidden)]
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServiceType {
+    /// Reachable inside the Kubernetes cluster.
+    ClusterIP,
+    /// Also reachable on a port of every node.
+    NodePort,
+    /// Also reachable through a load balancer.
+    LoadBalancer,
 }
 
 /// A proxy to point at the primary. Set either haproxy or proxysql.

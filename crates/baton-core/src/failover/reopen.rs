@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cooldown::Past;
+use super::{candidate::lacks_logs, cooldown::Past};
 use crate::{
     diagnose::analysis::{Analysis, Code, Evidence},
     model::{
@@ -180,11 +180,13 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         ));
     }
     // Count only direct replicas of the primary. Exclude those with a stopped channel to another server, which this
-    // recovery does not start.
+    // recovery does not start, and those that the primary would turn away.
     answering.retain(|_, other| {
         let from_primary = |channel: &Channel| snapshot.source_of(channel) == Some(primary);
         let stopped_elsewhere = |channel: &Channel| channel.receiver == Receiver::Stopped && !from_primary(channel);
-        other.channels.iter().any(from_primary) && !other.channels.iter().any(stopped_elsewhere)
+        other.channels.iter().any(from_primary)
+            && !other.channels.iter().any(stopped_elsewhere)
+            && !lacks_logs(other, probe)
     });
     check_commits_can_complete(snapshot, policy, primary, &durability, &answering)?;
     Ok(evidence)

@@ -61,6 +61,12 @@ pub enum Cause {
     TooManyRetainedClaims,
     /// The switchover of a rolling update did not succeed.
     SwitchoverFailed,
+    /// A script of `spec.instances.initSql` is missing or has failed.
+    #[doc(hidden)]
+    InitSqlFailed,
+    /// The manager cannot undo a change that SQL has made to an account, an option or a table.
+    #[doc(hidden)]
+    RepairFailed,
     /// A cause that a newer instance manager reports.
     #[serde(other)]
     Unknown,

@@ -16,6 +16,9 @@ use super::{cause::Problem, settings::Config};
 pub const CONTROL_PORT: u16 = 33070;
 /// Port of the plain HTTP endpoint [`READY`].
 pub const READINESS_PORT: u16 = 33071;
+/// Port of the plain HTTP endpoint `/metrics`, which is that of `mysqld_exporter`.
+#[doc(hidden)]
+pub const METRICS_PORT: u16 = 9104;
 /// DNS name in the certificate that both sides present.
 pub const TLS_NAME: &str = "baton-instance";
 
@@ -25,6 +28,9 @@ pub const READY: &str = "/readyz";
 pub const REPORT: &str = "/report";
 /// `POST` with [`Accounts`]: creates the first server of a cluster. Allowed in [`Phase::Waiting`].
 pub const BOOTSTRAP: &str = "/bootstrap";
+/// `POST` with [`Initialize`]: like [`BOOTSTRAP`], and also runs scripts.
+#[doc(hidden)]
+pub const INITIALIZE: &str = "/initialize";
 /// `POST` with the `RestoreRequest` of `baton-backup`: creates the first server from a backup. Allowed in
 /// [`Phase::Waiting`].
 pub const RESTORE: &str = "/restore";
@@ -36,6 +42,10 @@ pub const CONFIGURE: &str = "/configure";
 pub const ACCOUNTS: &str = "/accounts";
 /// `POST` with [`Purge`]: purges binary logs. Allowed in [`Phase::Running`].
 pub const PURGE: &str = "/purge";
+/// `POST` with [`Repair`]: starts to find and undo harmful changes. Allowed in [`Phase::Running`]. The returned report
+/// is incomplete, because the server is not queried for it.
+#[doc(hidden)]
+pub const REPAIR: &str = "/repair";
 /// `POST` with [`Export`]: exports errant transactions to the volume. Returns an [`ExportState`].
 pub const EXPORT: &str = "/export";
 
@@ -96,6 +106,68 @@ pub struct Report {
     pub accounts: BTreeMap<String, String>,
     /// Up to ten unlocked accounts that use `mysql_native_password`, as `user@host`.
     pub native_password_accounts: Vec<String>,
+    /// Whether the manager knows [`REPAIR`].
+    #[doc(hidden)]
+    pub repairs: bool,
+    /// The manager's latest notices, oldest first.
+    #[doc(hidden)]
+    pub notices: Vec<Notice>,
+    /// Risks that only a user can remove.
+    #[doc(hidden)]
+    pub warnings: Vec<String>,
+}
+
+/// Something that a manager has noticed or done, which the operator publishes as an Event.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Notice {
+    /// Time in microseconds since the Unix epoch, which also identifies the notice.
+    pub at_us: i64,
+    /// Kind of notice in CamelCase.
+    pub reason: String,
+    /// Description.
+    pub message: String,
+}
+
+/// Request to find and undo the changes by SQL that make a cluster unsafe or stuck.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Repair {
+    /// The generated accounts that are in use.
+    pub accounts: Vec<Account>,
+    /// Whether this server is the writable primary, and no recovery runs. Only then does the manager write to it.
+    pub may_write: bool,
+    /// Whether any server is writable, so that a repair can arrive by replication.
+    pub has_primary: bool,
+    /// Whether a new instance is cloning this server.
+    pub is_donor: bool,
+}
+
+/// Request to create the first server of a cluster, and to run scripts on it.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Initialize {
+    /// The generated accounts.
+    pub accounts: Accounts,
+    /// The scripts, in order.
+    pub scripts: Vec<Script>,
+}
+
+/// One script of `spec.instances.initSql`.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Script {
+    /// Origin of the script, for messages.
+    pub name: String,
+    /// Whether errors must not quote the script.
+    pub secret: bool,
+    /// Database to create and to start in.
+    pub database: Option<String>,
+    /// The script in Base64. It may contain passwords.
+    pub content: Password,
 }
 
 /// Size and free space of a volume, in bytes.

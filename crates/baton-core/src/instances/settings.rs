@@ -38,6 +38,12 @@ pub const DEFAULTS: &[(&str, &str)] = &[
     ("max_connect_errors", "1000000"),
     ("mysqlx", "OFF"),
     ("replica_net_timeout", "5"),
+    // MySQL 8.4 always works this way. Without it, a replica applies the transactions of few clients one by one.
+    ("loose_binlog_transaction_dependency_tracking", "WRITESET"),
+    // Workers share their flushes, so more of them apply more transactions on a slow disk.
+    ("replica_parallel_workers", "8"),
+    // These threads cost more than they save, unless a server has dozens of cores.
+    ("innodb_log_writer_threads", "OFF"),
 ];
 
 /// Options that cannot change once a data directory exists.
@@ -156,6 +162,9 @@ pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Optio
         errors
             .push(format!("spec.instances.config.{} cannot be set, because Baton manages {what}", reserved.join(", ")));
     }
+    if reserved.iter().any(|name| name.contains("expire")) {
+        errors.push("to keep binary logs for a stated time, set spec.instances.keepBinaryLogs".to_owned());
+    }
     if !errors.is_empty() {
         return Err(Problem::new(Cause::InvalidConfig, errors.join("; ")));
     }
@@ -163,6 +172,16 @@ pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Optio
         config.entry(BUFFER_POOL.to_owned()).or_insert_with(|| size.to_string());
     }
     Ok(config)
+}
+
+/// Limits the memory for internal temporary tables to a sixteenth of the container's `limit` in bytes, unless the user has
+/// set it. MySQL's default is at least 1 GiB, whatever the limit.
+#[doc(hidden)]
+pub fn bound_temporary_tables(config: &mut Config, limit: u64) {
+    let (name, size) = ("temptable_max_ram", (limit / 16).clamp(16 << 20, 4 << 30));
+    if !config.contains_key(&format!("loose_{name}")) {
+        config.entry(name.to_owned()).or_insert_with(|| size.to_string());
+    }
 }
 
 fn is_reserved(name: &str) -> bool {

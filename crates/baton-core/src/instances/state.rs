@@ -244,6 +244,9 @@ pub struct Server {
     pub errant: Option<Errant>,
     /// A replication error that a restart does not fix.
     pub replication_error: Option<String>,
+    /// Whether the server lacks transactions that are not in the primary's binary logs, so that only a clone can help.
+    #[doc(hidden)]
+    pub stale: bool,
     /// Whether the server is under maintenance.
     pub maintenance: bool,
     /// Zone of the server.
@@ -342,6 +345,11 @@ impl Instance {
     #[must_use]
     pub fn is_primary(&self) -> bool {
         self.server.as_ref().is_some_and(|server| server.primary)
+    }
+
+    /// Checks whether the server can only catch up by a clone.
+    pub(super) fn is_stale(&self) -> bool {
+        self.server.as_ref().is_some_and(|server| server.stale)
     }
 
     /// Checks whether the instance is a full member that is the responding primary or an up-to-date replica.

@@ -204,7 +204,9 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
         Err(NoCandidate::KnownLoss(_)) => {
             let message = "a failover would be refused, because no eligible replica has received all of the primary's \
                  transactions";
-            Assessment::no(Reason::NoCandidate, message.to_owned(), candidates)
+            let purged = old.is_some_and(|old| replicas.values().all(|seen| candidate::lacks_logs(seen, old)));
+            let cause = "; some are not in its binary logs (gtid_purged), so the replicas must be cloned again";
+            Assessment::no(Reason::NoCandidate, [message, if purged { cause } else { "" }].concat(), candidates)
         }
         Err(reason @ NoCandidate::MayLose) => Assessment::no(Reason::MayLose, reason.to_string(), candidates),
         Err(reason) => Assessment::no(Reason::NoCandidate, reason.to_string(), candidates),
@@ -350,13 +352,13 @@ pub(crate) fn arrived(snapshot: &Snapshot, source: &ServerAddr) -> BTreeMap<Serv
     replicas.filter_map(|(addr, state)| Some((addr.clone(), answering(state)?))).collect()
 }
 
-/// Returns all transactions that the primary is known to have: its executed set, plus transactions originating on it
-/// that its replicas showed in later probes.
+/// Returns all transactions that the primary is known to have in its binary logs: its executed set without the purged
+/// one, plus transactions originating on it that its replicas showed in later probes.
 fn sent(snapshot: &Snapshot, primary: &ServerAddr, old: &Observation) -> GtidSet {
     let members = snapshot.replicas_of(primary);
     let seen = members.iter().filter_map(|(_, state)| state.answering());
     let shown = seen.flat_map(|seen| seen.channels.iter().map(|channel| &channel.received).chain([&seen.executed]));
-    shown.fold(old.executed.clone(), |sent, set| sent.union(&old.originated(set)))
+    shown.fold(old.executed.subtract(&old.purged), |sent, set| sent.union(&old.originated(set)))
 }
 
 /// Returns the observation of a replica as it will be once the transactions in transit have arrived. Those transactions

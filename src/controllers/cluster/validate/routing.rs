@@ -51,10 +51,16 @@ pub(crate) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> Externa
             proxy.proxysql.clone()?;
         Some(ProxySqlRoute { name: proxy.name.clone(), address, secret, writer, reader })
     });
+    let services = [
+        (routing.primary_service, routing.primary_service_options),
+        (routing.replica_service.clone(), routing.replica_service_options),
+    ];
+    let options =
+        services.into_iter().filter_map(|(name, options)| Some((name?, options.unwrap_or_default()))).collect();
     let readers =
         routing.replica_service.map(|service| ServiceConfig { service, port: spec.port, part: ServiceRole::Replica });
     let keys = routing.consul.iter().flat_map(|consul| keys(cluster, consul)).collect();
-    ExternalRoutes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers }
+    ExternalRoutes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers, options }
 }
 
 fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulRoute> {
@@ -81,7 +87,7 @@ pub(crate) fn first_duplicate(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> 
 }
 
 fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
-    let ExternalRoutes { dns, proxies, hostgroups, keys, readers } = external_routes(&cluster.name, spec);
+    let ExternalRoutes { dns, proxies, hostgroups, keys, readers, options: _ } = external_routes(&cluster.name, spec);
     let services = primary_service_config(spec).into_iter().chain(readers);
     services
         .map(|route| format!("Service {}/{}", cluster.namespace, route.service))

@@ -12,6 +12,9 @@ pub const ANNOTATION_RENEW_CERTIFICATE: &str = "mysql.baton.dev/renew-certificat
 pub const CONTAINER: &str = "mysql";
 /// Path, in the MySQL container, of an option file with which the `mysql` client connects through the socket.
 pub const CLIENT_OPTIONS: &str = "/run/baton/client.cnf";
+/// User name of the account in the Secret `NAME-admin`.
+#[doc(hidden)]
+pub const ADMINISTRATOR: &str = "baton_admin";
 /// Type of the condition that is true when all instances run and match the spec.
 pub const UP_TO_DATE: &str = "UpToDate";
 

@@ -127,7 +127,7 @@ pub struct RevisionStatus {
     /// Hash of all settings.
     pub name: String,
 
-    /// Hash of the settings that require a new pod: image, resources, PodTemplate and restart request.
+    /// Hash of the settings that require a new pod: image, resources, PodTemplate, metrics and restart request.
     pub pod_hash: String,
 
     /// MySQL image.
@@ -151,6 +151,10 @@ pub struct RevisionStatus {
     /// Value of the annotation mysql.baton.dev/restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<String>,
+
+    /// Whether the pods serve MySQL's metrics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub metrics: bool,
 }
 
 /// The PersistentVolumeClaim of a removed instance.

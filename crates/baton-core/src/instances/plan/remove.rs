@@ -10,14 +10,19 @@ use crate::instances::{
 const RETAINED_MAX: usize = 2;
 /// Time for which a fault that cannot pass by itself must last before the instance is replaced, in milliseconds.
 const CONFIRM_MS: u64 = 30_000;
+/// The same for a replica that lacks purged transactions. No failover is possible meanwhile.
+const STALE_MS: u64 = 5000;
 
 /// Starts to remove one broken replica. The next plan adds its replacement.
 pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
-    if !state.is_writable() || plan.records.values().any(|record| record.membership == Membership::Leaving) {
-        return;
-    }
-    let Some(broken) = state.active().find(|instance| is_broken(state, instance, plan)) else { return };
-    if state.retained >= RETAINED_MAX && broken.claim.is_some() {
+    let Some(primary) = state.primary() else { return };
+    let idle = primary.writable && plan.records.values().all(|record| record.membership != Membership::Leaving);
+    // Stale replicas can keep the primary from committing, or from becoming writable, until their replacements exist.
+    // They stay until then, because `finish` needs a writable primary.
+    let stuck = !primary.writable || primary.acking < primary.wait_count;
+    let due = |instance: &&Instance| (idle || stuck && instance.is_stale()) && is_broken(state, instance, plan);
+    let Some(broken) = state.active().find(due) else { return };
+    if state.retained >= RETAINED_MAX && broken.claim.is_some() && !(broken.is_stale() && is_redundant(broken)) {
         let message = format!(
             "{} is not replaced, because the claims of {RETAINED_MAX} earlier instances await inspection; see \
              status.rollout.retainedClaims, and delete those that you no longer need",
@@ -40,6 +45,7 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let current = rollout::has_current_pod(state, instance);
     let wait_ms = match fault.cause {
         Cause::ErrantTransactions if rebuildable => patient_ms,
+        Cause::ReplicationFailed if instance.is_stale() => STALE_MS,
         Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => CONFIRM_MS.min(patient_ms),
         Cause::StartFailed if proven && current => CONFIRM_MS.min(patient_ms),
         Cause::Unreachable if proven || instance.pod.is_some() => patient_ms,
@@ -82,10 +88,15 @@ fn is_released(state: &State, instance: &Instance) -> bool {
     state.is_writable() && released && state.can_spare(instance) && !instance.is_exempt()
 }
 
+fn is_redundant(instance: &Instance) -> bool {
+    instance.server.as_ref().is_some_and(|server| server.redundant)
+}
+
 fn dispose_of_claim(instance: &Instance, plan: &Plan) -> Step {
-    let redundant = instance.server.as_ref().is_some_and(|server| server.redundant);
+    let redundant = is_redundant(instance);
     match plan.faults.get(&instance.number) {
         _ if !instance.had_data() => Step::DeleteClaim(instance.number),
+        _ if redundant && instance.is_stale() => Step::DeleteClaim(instance.number),
         None if redundant => Step::DeleteClaim(instance.number),
         None => Step::RetainClaim(instance.number, "its transactions could not be compared with the primary's".into()),
         Some(fault) => Step::RetainClaim(instance.number, format!("{}: {}", fault.cause, fault.message)),

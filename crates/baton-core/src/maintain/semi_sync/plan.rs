@@ -11,6 +11,7 @@ use super::{
     selection::{Unmet, choose, exclusion},
 };
 use crate::{
+    failover::candidate::lacks_logs,
     model::{
         action::{Action, PlannedAction},
         durability::source_side_on,
@@ -85,7 +86,7 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     // Every persisted semi-sync replica must be reachable. Otherwise a substitute would be assumed to have commits that
     // only the unreachable replica acknowledged.
     let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
-    let below = cx.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
+    let below = cx.answering().filter(|(addr, seen)| known.ackers.contains(addr) && !lacks_logs(seen, cx.seen)).count();
     if !known.ackers.iter().all(responds) || cx.enough(below) {
         return None;
     }

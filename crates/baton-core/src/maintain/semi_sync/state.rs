@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{context::Context, selection::Choice};
 use crate::{
+    failover::candidate::lacks_logs,
     model::{durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, snapshot::Snapshot},
     report::{reason::Reason, receiver_errors, status::ConditionValue},
     wording::counted,
@@ -19,6 +20,7 @@ pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<ConditionValue> {
         ConditionValue::new(Some(false), reason, message + &receiver_errors::suffix(snapshot, Some(cx.primary)))
     };
     let violation = hopeless(&choice)
+        .or_else(|| purged(&cx))
         .or_else(|| plugins(&cx, &choice.ackers))
         .or_else(|| settings(&cx))
         .or_else(|| too_few(&cx, &choice))
@@ -31,6 +33,19 @@ type Violation = Option<(&'static str, String)>;
 fn hopeless(choice: &Choice) -> Violation {
     let unmet = choice.unmet.as_ref().filter(|unmet| unmet.hopeless())?;
     Some((unmet.reason(), unmet.to_string()))
+}
+
+/// Reports transactions that too few replicas have, and that the primary cannot send.
+fn purged(cx: &Context<'_>) -> Violation {
+    let (stale, complete): (Vec<_>, Vec<_>) = cx.answering().partition(|(_, seen)| lacks_logs(seen, cx.seen));
+    (!stale.is_empty() && !cx.enough(complete.len())).then(|| {
+        let message = format!(
+            "the primary {} has transactions that its replicas lack and that are not in its binary logs (gtid_purged); \
+             the replicas must be cloned again",
+            cx.primary
+        );
+        ("PurgedTransactions", message)
+    })
 }
 
 fn plugins(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {

@@ -1,13 +1,14 @@
 //! Tests of the changes to a dump. `tests/instances/loading.rs` loads real ones.
 
-use std::io::Write;
+use std::io::{self, Cursor, Write};
 
 use flate2::{Compression, write::GzEncoder};
 
 use super::*;
 
 fn copied(dump: &[u8]) -> (String, io::Result<()>) {
-    let (mut rules, mut output) = (Rules::new(["baton_admin@%", "app@%"].map(str::to_owned).into()), Vec::new());
+    let (mut rules, mut output) =
+        (Rules::new(Kind::Dump, ["baton_admin@%", "app@%"].map(str::to_owned).into()), Vec::new());
     let result =
         source::decompress(Cursor::new(dump.to_vec())).and_then(|it| rewrite::copy(it, &mut output, &mut rules));
     (String::from_utf8(output).unwrap(), result)
@@ -98,4 +99,41 @@ fn compression_is_recognized_by_content() {
     for (start, advice) in [(&b"BZh9"[..], "bzip2 -dc"), (b"\xFF\xFE-\0", "iconv"), (b"", "empty")] {
         assert!(copied(start).1.unwrap_err().to_string().contains(advice));
     }
+}
+
+fn script(kind: Kind, text: &str) -> String {
+    let mut output = Vec::new();
+    copy(text.as_bytes(), &mut output, &mut Rules::with_administrator(kind)).unwrap();
+    String::from_utf8(output).unwrap()
+}
+
+#[test]
+fn other_scripts_keep_every_byte_but_their_definers() {
+    let kept = "\u{feff}-- a\r\n USE mysql ; /* b\n*/ SET sql_log_bin = 0, GLOBAL x = 1;;\nSELECT 'a\\'; # c\n ; '\\G\n\
+        ALTER PROCEDURE p COMMENT 'x';";
+    for kept in [
+        kept,
+        "ALTER FUNCTION f COMMENT 'x'; CREATE FUNCTION f RETURNS STRING SONAME 'f.so'",
+        "delimiter  //\nCREATE DEFINER = CURRENT_USER PROCEDURE p() BEGIN DO 1; END //\n",
+        "CREATE DEFINER = later@'%' VIEW v AS SELECT 1; CREATE TABLE t (a INT) ENGINE=MyISAM;",
+    ] {
+        assert_eq!(script(Kind::Other, kept), kept);
+    }
+    let owned = "CREATE DEFINER=`baton_admin`@`%` VIEW v AS SELECT 1;";
+    assert_eq!(script(Kind::Other, "CREATE VIEW v AS SELECT 1;"), owned);
+    assert_eq!(
+        script(Kind::Setup, "USE mysql; CREATE TABLE t (a INT) ENGINE=MyISAM"),
+        "USE mysql; CREATE TABLE t (a INT) ENGINE=InnoDB"
+    );
+}
+
+#[test]
+fn line_of_a_pipe_is_passed_on_before_the_next_arrives() {
+    let ((input, mut sender), (mut receiver, output)) = (io::pipe().unwrap(), io::pipe().unwrap());
+    let copying = std::thread::spawn(move || copy(input, output, &mut Rules::with_administrator(Kind::Other)));
+    sender.write_all(b"DO 1;\n").unwrap();
+    let mut line = [0; 6];
+    io::Read::read_exact(&mut receiver, &mut line).unwrap();
+    drop(sender);
+    assert!(copying.join().unwrap().is_ok() && line == *b"DO 1;\n");
 }

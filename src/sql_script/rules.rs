@@ -1,16 +1,16 @@
-//! Decides how each statement of a dump must change, so that it loads into an instance and reaches every replica.
+//! Decides how each statement of a script must change, so that it loads into an instance and reaches every replica.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
 
-use super::tokens::{Token, tokens};
+use super::{
+    SYSTEM_SCHEMAS,
+    tokens::{Token, tokens},
+};
+use crate::api::mysql_cluster::instances::names::ADMINISTRATOR;
 
-/// Schemas that belong to the server or to Baton.
-pub(super) const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "sys", "performance_schema", "information_schema", "baton"];
-/// User name of the cluster's administrator.
-const ADMINISTRATOR: &str = "baton_admin";
 /// The words that can follow a definer.
 const AFTER_DEFINER: [&str; 6] = ["sql", "view", "trigger", "procedure", "function", "event"];
 /// SQL modes that only MySQL 5.7 or MariaDB has, and that do not change the meaning of a statement.
@@ -28,42 +28,70 @@ pub(super) enum Verdict {
 
 pub(super) type Edit = (Range<usize>, String);
 
+/// The kind of a script, which determines how much of it may change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A dump of another server. Statements are left out, and definitions are adapted.
+    Dump,
+    /// A script for a new database. Definitions are adapted.
+    Setup,
+    /// Any other script. Only definers change.
+    Other,
+}
+
 /// The state of a load.
-#[derive(Debug, Default)]
-pub(super) struct Rules {
+#[derive(Debug)]
+pub(crate) struct Rules {
+    pub(super) kind: Kind,
     /// The accounts on the server that may stay definers, as `user@host` in lower case.
     accounts: BTreeSet<String>,
     /// The current database, if it is a system schema.
     system_schema: Option<String>,
     /// Number of times that each kind of change was made.
-    pub(super) changes: BTreeMap<String, u64>,
+    pub(crate) changes: BTreeMap<String, u64>,
 }
 
 impl Rules {
-    pub(super) fn new(accounts: BTreeSet<String>) -> Self {
-        Self { accounts, ..Self::default() }
+    pub(crate) fn new(kind: Kind, accounts: BTreeSet<String>) -> Self {
+        Self { kind, accounts, system_schema: None, changes: BTreeMap::new() }
+    }
+
+    /// Creates the rules for a server of which only the administrator's account is known.
+    pub(crate) fn with_administrator(kind: Kind) -> Self {
+        Self::new(kind, [format!("{ADMINISTRATOR}@%")].into())
     }
 
     /// Judges a statement by its first part.
     pub(super) fn judge(&mut self, statement: &[u8]) -> Verdict {
-        let Some(first) = tokens(statement).next() else { return Verdict::Omit };
+        let Some(first) = tokens(statement).next() else {
+            return if self.kind == Kind::Dump { Verdict::Omit } else { Verdict::Run(Vec::new()) };
+        };
         // Most of a dump consists of these, and they never change.
         let words: Vec<_> =
             tokens(statement).take(if first.is(&["insert", "replace"]) { 1 } else { usize::MAX }).collect();
+        match self.kind {
+            Kind::Dump => self.judge_dumped(&first, &words),
+            _ if !first.is(&["create", "alter"]) => Verdict::Run(Vec::new()),
+            Kind::Setup => self.define(&words),
+            Kind::Other => run(self.definer(&words).into_iter().collect()),
+        }
+    }
+
+    fn judge_dumped(&mut self, first: &Token, words: &[Token]) -> Verdict {
         let second = |names: &[&str]| words.get(1).is_some_and(|word| word.is(names));
-        let database = (first.is(&["use"]) || second(&["database", "schema"])).then(|| database_in(&words)).flatten();
+        let database = (first.is(&["use"]) || second(&["database", "schema"])).then(|| database_in(words)).flatten();
         let system = database.filter(|name| SYSTEM_SCHEMAS.contains(name)).map(str::to_owned);
         if first.is(&["use"]) {
             self.system_schema.clone_from(&system);
         }
         let system = if database.is_some() { system } else { self.system_schema.clone() };
         match (first.text.as_str(), system) {
-            ("set", _) => self.set(&words),
+            ("set", _) => self.set(words),
             (_, Some(name)) => self.omit(format!("left out the system schema {name}")),
             ("change" | "start" | "stop" | "reset" | "purge", _) if !second(&["transaction"]) => {
                 self.omit("left out statements that control replication".to_owned())
             }
-            ("create" | "alter", _) => self.define(&words),
+            ("create" | "alter", _) => self.define(words),
             _ => Verdict::Run(Vec::new()),
         }
     }
@@ -107,20 +135,27 @@ impl Rules {
         run(edits)
     }
 
-    /// Gives a view or a stored program to the administrator, unless its definer exists.
+    /// Gives a view or a stored program to the administrator, unless its definer exists. Outside a dump, the script may
+    /// create a definer that it names, so only `root@localhost` is replaced.
     fn definer(&mut self, words: &[Token]) -> Option<Edit> {
         let prefix = ["create", "alter", "or", "replace", "algorithm", "=", "undefined", "merge", "temptable"];
         let start = words.iter().position(|word| !word.is(&prefix))?;
         let length = words[start..].iter().position(|word| word.is(&AFTER_DEFINER))?;
         let (clause, next) = (&words[start..start + length], words[start + length].range.start);
         let replacement = format!("DEFINER=`{ADMINISTRATOR}`@`%` ");
+        // `ALTER PROCEDURE` and a loadable function have no definer.
+        let routine = words[start + length].is(&["procedure", "function"]);
+        let loadable =
+            words.get(start + length + 4..).is_some_and(|rest| rest.iter().take(4).any(|it| it.is(&["soname"])));
         match clause {
+            _ if routine && (words[0].is(&["alter"]) || loadable) => None,
             _ if !self.accounts.contains(&format!("{ADMINISTRATOR}@%")) => None,
             [] => Some((next..next, replacement)),
             [first, _, account @ ..] if first.is(&["definer"]) => {
                 let (name, end) =
                     (String::from_iter(account.iter().map(|it| it.text.as_str())), account.last()?.range.end);
-                (!self.accounts.contains(&name)).then(|| {
+                let unknown = self.kind == Kind::Dump && !self.accounts.contains(&name);
+                (unknown || name == "root@localhost").then(|| {
                     self.note(format!("changed the definer {name} to {ADMINISTRATOR}@%"));
                     (first.range.start..end, replacement)
                 })

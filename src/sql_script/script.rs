@@ -48,21 +48,45 @@ pub(super) struct Script<R> {
     position: usize,
     context: Context,
     pub(super) delimiter: Vec<u8>,
+    /// If set, collects the bytes between statements.
+    pub(super) skipped: Option<Vec<u8>>,
 }
 
 impl<R: Read> Script<R> {
     pub(super) fn new(reader: R) -> Self {
-        Self { reader, buffer: Vec::new(), position: 0, context: Context::Code, delimiter: b";".to_vec() }
+        Self {
+            reader,
+            buffer: Vec::new(),
+            position: 0,
+            context: Context::Code,
+            delimiter: b";".to_vec(),
+            skipped: None,
+        }
     }
 
-    /// Returns the unread bytes: at least `count`, unless the script ends earlier.
+    /// Returns the unread bytes: at least `count`, unless the line or the script ends earlier. The writer of a pipe may wait
+    /// for the result of a line before it sends the next.
     fn peek(&mut self, count: usize) -> io::Result<&[u8]> {
-        if self.buffer.len() - self.position < count {
+        while self.buffer.len() - self.position < count && !self.buffer[self.position..].contains(&b'\n') {
             self.buffer.drain(..self.position);
             self.position = 0;
-            self.reader.by_ref().take(CHUNK as u64).read_to_end(&mut self.buffer)?;
+            let kept = self.buffer.len();
+            self.buffer.resize(kept + CHUNK, 0);
+            let read = self.reader.read(&mut self.buffer[kept..])?;
+            self.buffer.truncate(kept + read);
+            if read == 0 {
+                break;
+            }
         }
         Ok(&self.buffer[self.position..])
+    }
+
+    /// Passes over bytes between statements.
+    fn skip(&mut self, length: usize) {
+        if let Some(skipped) = &mut self.skipped {
+            skipped.extend_from_slice(&self.buffer[self.position..][..length]);
+        }
+        self.position += length;
     }
 
     /// Reads up to the next item between statements, or to the start of a statement.
@@ -72,7 +96,7 @@ impl<R: Read> Script<R> {
             let (length, context) = match self.peek(LINE_MAX)? {
                 [] => return Ok(Gap::End),
                 [b'\n', ..] => {
-                    self.position += 1;
+                    self.skip(1);
                     return Ok(Gap::Newline);
                 }
                 [b'*', b'/', ..] if in_comment => (2, Context::Code),
@@ -89,7 +113,7 @@ impl<R: Read> Script<R> {
                 }
                 _ => return Ok(Gap::Statement),
             };
-            self.position += length;
+            self.skip(length);
             self.context = context;
         }
     }
@@ -98,7 +122,7 @@ impl<R: Read> Script<R> {
         let mut line = Vec::new();
         while let Some(&byte) = self.peek(1)?.first().filter(|byte| **byte != b'\n') {
             line.extend((line.len() < LINE_MAX).then_some(byte));
-            self.position += 1;
+            self.skip(1);
         }
         Ok(line)
     }

@@ -11,7 +11,7 @@ use std::{
 use flate2::read::MultiGzDecoder;
 
 /// A reader that adds the number of bytes to a shared counter.
-pub(super) struct Counted<R>(pub(super) R, pub(super) Arc<AtomicU64>);
+pub(crate) struct Counted<R>(pub(crate) R, pub(crate) Arc<AtomicU64>);
 
 impl<R: Read> Read for Counted<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -25,7 +25,7 @@ impl<R: Read> Read for Counted<R> {
 ///
 /// # Errors
 /// The dump cannot be read, is empty, or has another format.
-pub(super) fn decompress(mut input: impl Read + 'static) -> io::Result<Box<dyn Read>> {
+pub(crate) fn decompress(mut input: impl Read + 'static) -> io::Result<Box<dyn Read>> {
     let mut magic = Vec::new();
     input.by_ref().take(4).read_to_end(&mut magic)?;
     let input = Cursor::new(magic.clone()).chain(input);

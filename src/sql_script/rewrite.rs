@@ -1,26 +1,32 @@
-//! Copies a dump to the `mysql` client, statement by statement, with the changes of [`Rules`]. Every statement stays on
+//! Copies a script to the `mysql` client, statement by statement, with the changes of [`Rules`]. Every statement stays on
 //! its line, so that the client's errors point into the dump.
 
 use std::io::{self, Read, Write};
 
 use super::{
-    rules::{Rules, Verdict},
+    rules::{Kind, Rules, Verdict},
     script::{End, Gap, Script},
 };
 
 /// Size of the part of a statement that is held in memory, in bytes.
 const PART: usize = 1 << 20;
 /// The first lines of dumps that end with [`FOOTER`].
-pub(super) const HEADERS: [&[u8]; 2] = [b"-- MySQL dump ", b"-- MariaDB dump "];
+const HEADERS: [&[u8]; 2] = [b"-- MySQL dump ", b"-- MariaDB dump "];
 const FOOTER: &[u8] = b"-- Dump completed";
 
-/// Copies the dump.
+/// Checks whether `start`, the first bytes of a script, is that of a dump.
+pub(crate) fn is_dump(start: &[u8]) -> bool {
+    let contains = |part: &[u8]| start.windows(part.len()).any(|window| window == part);
+    HEADERS.into_iter().chain([&b"@MYSQLDUMP_TEMP_LOG_BIN"[..]]).any(contains)
+}
+
+/// Copies the script. Unless it is a dump, every byte that the rules do not change is kept.
 ///
 /// # Errors
 /// The dump cannot be read, is cut off or has a statement that is refused, or the client has exited.
-pub(super) fn copy(input: impl Read, output: impl Write, rules: &mut Rules) -> io::Result<()> {
+pub(crate) fn copy(input: impl Read, output: impl Write, rules: &mut Rules) -> io::Result<()> {
     let mut copy = Rewriter { script: Script::new(input), output, line: 1, unfinished: false, partial: false };
-    let result = copy.all(rules);
+    let result = if rules.kind == Kind::Dump { copy.dump(rules) } else { copy.verbatim(rules) };
     if result.is_err() && copy.partial {
         // The client executes an unfinished statement when its input ends. This makes it invalid.
         drop(copy.output.write_all(b"\n("));
@@ -39,7 +45,21 @@ struct Rewriter<R, W> {
 }
 
 impl<R: Read, W: Write> Rewriter<R, W> {
-    fn all(&mut self, rules: &mut Rules) -> io::Result<()> {
+    fn verbatim(&mut self, rules: &mut Rules) -> io::Result<()> {
+        loop {
+            self.script.skipped = Some(Vec::new());
+            let gap = self.script.gap()?;
+            self.output.write_all(&self.script.skipped.take().unwrap_or_default())?;
+            match gap {
+                Gap::Statement => self.statement(rules)?,
+                Gap::End => return Ok(()),
+                Gap::Newline => self.output.flush()?,
+                Gap::Comment(_) | Gap::Delimiter => {}
+            }
+        }
+    }
+
+    fn dump(&mut self, rules: &mut Rules) -> io::Result<()> {
         loop {
             match self.script.gap()? {
                 Gap::Newline => self.skip(b"\n")?,

@@ -1,0 +1,102 @@
+//! Asks the instance managers to undo harmful changes by SQL, and publishes what they have noticed.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::join_all;
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::{accounts::Generated, binary_logs, spec::Cluster, steps::Executor, upkeep};
+use crate::{
+    core::instances::{
+        protocol::{self, Phase, Repair},
+        state::{Instance, State},
+    },
+    telemetry::event::{Event, instances::InstanceNotice},
+};
+
+/// Minimum time between two rounds.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Age up to which a new leader publishes a notice, which the last leader may have missed, in microseconds.
+const NOTICE_AGE_US: i64 = 30_000_000;
+
+/// The repairs of one cluster.
+#[derive(Debug, Default)]
+pub(super) struct Repairs {
+    requested_at: Option<Instant>,
+    /// Time of the last published notice of each instance.
+    published: BTreeMap<u32, i64>,
+}
+
+impl Repairs {
+    /// Starts a round on each running instance, if it is time to. A manager that does not respond is reported elsewhere.
+    pub(super) async fn request(&mut self, executor: &Executor<'_>) {
+        let state = executor.state;
+        let due = self.requested_at.is_none_or(|at| at.elapsed() >= INTERVAL);
+        if !due || state.spec.paused || state.spec.stopped || !executor.shared.leads() {
+            return;
+        }
+        self.requested_at = Some(Instant::now());
+        let able = |instance: &&Instance| {
+            instance.is(Phase::Running)
+                && !instance.is_exempt()
+                && instance.report.as_ref().is_some_and(|it| it.repairs)
+        };
+        let send = async |instance: &Instance| {
+            let request = request_for(state, instance, executor.accounts);
+            if let Err(error) = executor.send(instance.number, protocol::REPAIR, &request).await {
+                tracing::debug!(%error, "failed to start a round of repairs");
+            }
+        };
+        join_all(state.instances.iter().filter(able).map(send).collect::<Vec<_>>()).await;
+    }
+
+    /// Publishes each new notice of a manager as an Event.
+    pub(super) fn publish(&mut self, executor: &Executor<'_>) {
+        let (cluster, state, shared) = (executor.cluster, executor.state, executor.shared);
+        self.published.retain(|number, _| state.instances.iter().any(|instance| instance.number == *number));
+        for instance in &state.instances {
+            let last = self
+                .published
+                .entry(instance.number)
+                .or_insert_with(|| Timestamp::now().as_microsecond() - NOTICE_AGE_US);
+            for notice in instance.report.iter().flat_map(|report| &report.notices) {
+                if notice.at_us > *last {
+                    *last = notice.at_us;
+                    let event = InstanceNotice { cluster: &cluster.key, instance: &state.name_of(instance), notice };
+                    event.emit(&shared.metrics);
+                    event
+                        .kubernetes()
+                        .iter()
+                        .for_each(|event| shared.events.cluster(&cluster.key, &cluster.uid, event));
+                }
+            }
+        }
+    }
+}
+
+fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>) -> Repair {
+    let recovering = state.engine.as_ref().is_some_and(|engine| engine.recovering);
+    let writable = upkeep::writable(state).map(|(primary, _)| primary.number);
+    let address = instance.pod.as_ref().and_then(|pod| Some(pod.address.as_ref()?.to_string()));
+    let cloning = state.instances.iter().filter(|other| other.is(Phase::Cloning));
+    let mut donors = cloning.filter_map(|other| Some(&other.report.as_ref()?.clone.as_ref()?.donor));
+    Repair {
+        accounts: accounts.map(Generated::current).unwrap_or_default(),
+        may_write: writable == Some(instance.number) && !recovering,
+        has_primary: writable.is_some() || state.is_writable(),
+        is_donor: donors.any(|donor| Some(donor) == address.as_ref()),
+    }
+}
+
+/// Returns the managers' warnings, and a warning if binary logs cannot be kept for the stated time.
+pub(super) fn risks(cluster: &Cluster, state: &State) -> Vec<String> {
+    let of_instance = |instance: &Instance| {
+        let report = instance.report.clone().unwrap_or_default();
+        let early = cluster.additions.keep_binary_logs.is_some() && binary_logs::is_urgent(report.volume);
+        let early = early.then(|| "the volume is 90% full, so binary logs are purged before keepBinaryLogs".to_owned());
+        let name = state.name_of(instance);
+        report.warnings.into_iter().chain(early).map(move |warning| format!("{name}: {warning}"))
+    };
+    state.instances.iter().flat_map(of_instance).collect()
+}

@@ -1,0 +1,38 @@
+//! Labels each pod with the role of its server. The label follows a failover after a few seconds, so routing never uses it.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+
+use super::steps::Executor;
+use crate::{
+    api::LABEL_ROLE,
+    core::instances::state::{Instance, Membership, State},
+    k8s::deadline::{CallError, call},
+};
+
+const PRIMARY: &str = "primary";
+
+fn role(state: &State, instance: &Instance) -> Option<&'static str> {
+    let server =
+        instance.server.as_ref().filter(|server| server.responds && server.errant.is_none() && !server.stale)?;
+    match server.primary {
+        true => state.is_writable().then_some(PRIMARY),
+        false => (instance.record.membership == Membership::Member).then_some("replica"),
+    }
+}
+
+/// Updates the labels that differ. The primary's comes last, so that no two pods have it.
+pub(super) async fn update(executor: &Executor<'_>) -> Result<(), CallError> {
+    let (state, observed, api) = (executor.state, executor.observed, executor.api::<Pod>());
+    let mut wanted: Vec<_> = state.instances.iter().map(|instance| (instance.number, role(state, instance))).collect();
+    wanted.sort_by_key(|(_, role)| *role == Some(PRIMARY));
+    for (number, role) in wanted {
+        let differs = observed.roles.get(&number).map(String::as_str) != role;
+        let Some(pod) = observed.pods.get(&number).filter(|_| differs && executor.shared.leads()) else { continue };
+        let patch = Patch::Merge(json!({ "metadata": { "uid": pod.uid, "labels": { LABEL_ROLE: role } } }));
+        Box::pin(call("label a pod with its role", api.patch_metadata(&pod.name, &PatchParams::default(), &patch)))
+            .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,19 @@
+# Refused by: rule
+# Message: routing.primaryServiceOptions requires routing.primaryService
+apiVersion: mysql.baton.dev/v1alpha1
+kind: MysqlCluster
+metadata:
+  name: shop
+spec:
+  credentials: {secretName: shop-baton}
+  servers: [{host: db-1.example}]
+  routing: {primaryServiceOptions: {type: NodePort}}
+---
+apiVersion: mysql.baton.dev/v1alpha1
+kind: MysqlCluster
+metadata:
+  name: shop
+spec:
+  credentials: {secretName: shop-baton}
+  servers: [{host: db-1.example}]
+  routing: {primaryService: shop, replicaServiceOptions: {type: NodePort}}
