@@ -1314,6 +1314,69 @@ spec:
                     x-kubernetes-validations:
                     - message: must be an image without spaces, such as mysql:8.4
                       rule: self.matches('^\\S+$')
+                  initSql:
+                    description: |-
+                      SQL scripts that run once, in order, when Baton creates the empty database and before any client can connect. If
+                      one fails, Baton reports the line and starts again from an empty database. They have no effect on a cluster that
+                      has data or is restored. At most 4 MiB in total, which may be compressed with gzip or zstd.
+                    items:
+                      description: SQL in a ConfigMap or a Secret. Set either configMapName or secretName.
+                      properties:
+                        configMapName:
+                          description: Name of a ConfigMap in this namespace.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must consist of lower-case letters, digits, dashes and dots, with a letter or
+                              digit at each end
+                            rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        database:
+                          description: "Database in which the script starts. Baton creates it. Default: none."
+                          maxLength: 64
+                          minLength: 1
+                          type: string
+                        key:
+                          description: "Key with the script, for example schema.sql. Default: every key, in alphabetical order."
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        secretName:
+                          description: Name of a Secret in this namespace.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must consist of lower-case letters, digits, dashes and dots, with a letter or
+                              digit at each end
+                            rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                      type: object
+                      x-kubernetes-validations:
+                      - message: set exactly one of configMapName and secretName
+                        rule: has(self.configMapName) != has(self.secretName)
+                    maxItems: 16
+                    type: array
+                  keepBinaryLogs:
+                    description: |-
+                      Time for which binary logs are kept, for readers such as Debezium, for example 168h. From 90 % use of a volume,
+                      Baton purges younger ones too, and warns. Default: 24h.
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                  metrics:
+                    description: |-
+                      If true, each pod serves MySQL's metrics on the port metrics (9104), under the names of mysqld_exporter. A change
+                      starts a rolling update. Default: false.
+                    type: boolean
                   podTemplateName:
                     description: |-
                       Name of a PodTemplate in this namespace that the pods are based on, for scheduling, sidecars, labels and image
@@ -2142,6 +2205,53 @@ spec:
                     x-kubernetes-validations:
                     - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+                  primaryServiceOptions:
+                    description: Type, labels and annotations of the Service for writes.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          Annotations to add to the Service, for example those that make a load balancer
+                          internal.
+                        maxProperties: 64
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels to add to the Service.
+                        maxProperties: 64
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            Baton sets the labels mysql.baton.dev/cluster, mysql.baton.dev/role and
+                            app.kubernetes.io/managed-by itself
+                          rule: "!('mysql.baton.dev/cluster' in self || 'mysql.baton.dev/role' in self || 'app.kubernetes.io/managed-by' in self)"
+                      loadBalancerClass:
+                        description: >-
+                          Class of the load balancer. Kubernetes refuses a change while the type is
+                          LoadBalancer.
+                        maxLength: 317
+                        minLength: 1
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: "Networks that may connect through the load balancer, for example 192.0.2.0/24. Default: all."
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
+                      type:
+                        description: Type of a Service.
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
+                      rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || has(self.type) && self.type == 'LoadBalancer'"
                   proxies:
                     description: HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
                     items:
@@ -2240,6 +2350,53 @@ spec:
                     x-kubernetes-validations:
                     - message: "must be the name of a Service: lower-case letters, digits and dashes, with a letter first and no dash last"
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+                  replicaServiceOptions:
+                    description: Type, labels and annotations of the Service for reads.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          Annotations to add to the Service, for example those that make a load balancer
+                          internal.
+                        maxProperties: 64
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels to add to the Service.
+                        maxProperties: 64
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            Baton sets the labels mysql.baton.dev/cluster, mysql.baton.dev/role and
+                            app.kubernetes.io/managed-by itself
+                          rule: "!('mysql.baton.dev/cluster' in self || 'mysql.baton.dev/role' in self || 'app.kubernetes.io/managed-by' in self)"
+                      loadBalancerClass:
+                        description: >-
+                          Class of the load balancer. Kubernetes refuses a change while the type is
+                          LoadBalancer.
+                        maxLength: 317
+                        minLength: 1
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: "Networks that may connect through the load balancer, for example 192.0.2.0/24. Default: all."
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
+                      type:
+                        description: Type of a Service.
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
+                      rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || has(self.type) && self.type == 'LoadBalancer'"
                 type: object
                 x-kubernetes-validations:
                 - message: primaryService and replicaService must differ
@@ -2390,6 +2547,10 @@ spec:
               rule: "!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)"
             - message: routing.dns requires routing.dns.name or spec.domain
               rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)"
+            - message: >-
+                routing.primaryServiceOptions requires routing.primaryService, and
+                routing.replicaServiceOptions requires routing.replicaService
+              rule: "!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))"
             - message: >-
                 backup.image is required without instances; set it to a MySQL image with the
                 version of the servers
@@ -3043,11 +3204,14 @@ spec:
                         image:
                           description: MySQL image.
                           type: string
+                        metrics:
+                          description: Whether the pods serve MySQL's metrics.
+                          type: boolean
                         name:
                           description: Hash of all settings.
                           type: string
                         podHash:
-                          description: "Hash of the settings that require a new pod: image, resources, PodTemplate and restart request."
+                          description: "Hash of the settings that require a new pod: image, resources, PodTemplate, metrics and restart request."
                           type: string
                         podTemplate:
                           description: Content of the PodTemplate, as JSON.

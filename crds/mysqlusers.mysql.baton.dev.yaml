@@ -64,6 +64,40 @@ spec:
                     must consist of lower-case letters, digits, dashes and dots, with a letter or
                     digit at each end
                   rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+              copySecretTo:
+                description: |-
+                  Secrets in other namespaces that Baton fills with the keys of this user's Secret. Each must exist, and agree with
+                  the annotation mysql.baton.dev/copy-of: NAMESPACE/NAME of this MysqlUser.
+                items:
+                  description: A Secret in another namespace.
+                  properties:
+                    name:
+                      description: "Name of the Secret. Default: the name of this user's Secret."
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of lower-case letters, digits, dashes and dots, with a letter or
+                          digit at each end
+                        rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                    namespace:
+                      description: Namespace of the Secret.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of lower-case letters, digits and dashes, with a letter or digit
+                          at each end
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  required:
+                  - namespace
+                  type: object
+                maxItems: 32
+                type: array
               grants:
                 description: All privileges of the account. Baton revokes any others.
                 items:
@@ -71,8 +105,8 @@ spec:
                   properties:
                     database:
                       description: |-
-                        Name of the database; _ and % are not wildcards. Use "*" for the global privileges PROCESS, REPLICATION CLIENT
-                        and SHOW DATABASES.
+                        Name of the database; _ and % are not wildcards. Use "*" for the global privileges PROCESS, REPLICATION CLIENT,
+                        SHOW DATABASES, REPLICATION SLAVE and FLUSH_TABLES.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -242,6 +276,13 @@ spec:
                 - Created
                 - Adopted
                 type: string
+              secretCopies:
+                description: >-
+                  The Secrets of spec.copySecretTo that Baton may have filled, as NAMESPACE/NAME.
+                  It empties one that leaves that list.
+                items:
+                  type: string
+                type: array
               secretName:
                 description: Name of the Secret with the password.
                 type: string
