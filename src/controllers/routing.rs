@@ -349,20 +349,14 @@ impl RouteController {
                 let api = Api::namespaced(self.context.shared.low_priority_client.clone(), &cluster.namespace);
                 let uid = self.context.desired.borrow().uid.clone();
                 let applied = Box::pin(options::apply(&api, &uid, service, options)).await;
-                applied.map_err(|error| {
-                    problem(
-                        if error.is_refusal() { "ServiceOptionsRefused" } else { Reason::ApiUnavailable.name() },
-                        &error,
-                    )
+                applied.map_err(|error| match error.is_refusal() {
+                    true => problem("ServiceOptionsRefused", &error),
+                    false => problem(Reason::ApiUnavailable.name(), &error),
                 })
             }
             Route::Readers { spec, to, leaving } => {
-                match timeout(
-                    self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT)),
-                    self.readers.route_to(spec, to, leaving),
-                )
-                .await
-                {
+                let limit = self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT));
+                match timeout(limit, self.readers.route_to(spec, to, leaving)).await {
                     Ok(result) => result.map_err(|error| problem(error.category(), &error)),
                     Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
                 }

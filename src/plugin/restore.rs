@@ -23,6 +23,7 @@ use crate::{
             },
         },
     },
+    k8s::cache::get_with_spec,
     render::backups,
 };
 
@@ -48,7 +49,10 @@ pub(crate) struct RestoreArgs {
 /// Creates the new cluster, and follows it until it is up to date.
 pub(crate) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<CommandOutcome, PluginError> {
     let source: MysqlCluster = session.access.exact().get(&args.source).await?;
-    let manifest = manifest(&source, args)?;
+    let stored =
+        api_call("read the resource", get_with_spec(session.access.api::<MysqlCluster>(), &args.source)).await?;
+    let stored = stored.map(|(_, spec)| spec).unwrap_or_default();
+    let manifest = manifest(&source, &stored, args)?;
     if let Some(refusal) = refusal(&source, args, session.now()) {
         session.note(&refusal)?;
         return Ok(CommandOutcome::Refused);
@@ -75,21 +79,20 @@ pub(crate) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<Com
 }
 
 /// Builds the new cluster. It gets the instances of the source, but not its routes, hooks or backups, so that it cannot
-/// take the source's clients.
-fn manifest(source: &MysqlCluster, args: &RestoreArgs) -> Result<Value, PluginError> {
+/// take the source's clients. `stored` is the source's spec as JSON, which has more fields than its type.
+fn manifest(source: &MysqlCluster, stored: &Value, args: &RestoreArgs) -> Result<Value, PluginError> {
     let spec = backup::repository(source)?;
     let usage = |message: &str| PluginError::Usage(format!("{} {message}", source.name_any()));
     let history = backups::status(source).ok_or_else(|| usage("has no backup yet"))?.history.clone();
     let mut instances = match &source.spec.instances {
-        Some(instances) => json!(instances),
+        Some(_) => stored["instances"].clone(),
         None if args.size.is_some() => json!({ "image": spec.image, "storage": {} }),
         None => return Err(usage("has no instances whose volume size could be copied; set --size")),
     };
-    // That certificate is for the names of the source.
-    instances
-        .as_object_mut()
-        .into_iter()
-        .for_each(|fields| fields.retain(|name, _| !["certificateSecretName", "stopped"].contains(&name.as_str())));
+    // That certificate is for the names of the source, and a restore runs no scripts.
+    instances.as_object_mut().into_iter().for_each(|fields| {
+        fields.retain(|name, _| !["certificateSecretName", "initSql", "stopped"].contains(&name.as_str()))
+    });
     if let Some(count) = args.count {
         instances["count"] = json!(count);
     }
@@ -125,6 +128,7 @@ mod tests {
         let mut cluster = managed();
         cluster["spec"]["backup"] = json!({ "s3": { "bucket": "backups", "secretName": "s3" } });
         cluster["spec"]["routing"] = json!({ "primaryService": "orders" });
+        cluster["spec"]["instances"]["metrics"] = json!(true);
         let closed = json!({ "from": "2025-12-01T00:00:00Z", "until": "2025-12-02T00:00:00Z" });
         cluster["status"]["backup"] =
             json!({ "history": "shop-1", "recoverable": [closed, { "from": "2025-12-03T00:00:00Z" }] });
@@ -140,6 +144,7 @@ mod tests {
     async fn new_cluster_reads_the_repository_but_takes_no_route_and_writes_no_backup() {
         let (outcome, text) = dry_run("2025-12-24T10:00:00Z").await;
         let new: MysqlCluster = serde_saphyr::from_str(&text).unwrap();
+        assert!(text.contains("metrics: true"), "{text}");
         assert_eq!((outcome, new.spec.routing, new.spec.backup), (CommandOutcome::Done, None, None));
         assert_eq!(
             (new.spec.restore.unwrap().history.unwrap(), new.spec.instances.unwrap().count),

@@ -84,7 +84,7 @@ pub(crate) fn resources(given: &Resources) -> ResourceRequirements {
 }
 
 /// Returns the resources of a short-lived container. It has limits, because a quota can require them.
-pub(crate) fn small_resources() -> ResourceRequirements {
+fn small_resources() -> ResourceRequirements {
     let amounts = |cpu: &str, memory: &str| {
         [("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())))
     };

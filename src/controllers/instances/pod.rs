@@ -98,7 +98,8 @@ impl<'a> PodBuilder<'a> {
         // An admission policy may require the template's labels and annotations.
         let metadata = self.metadata(metadata);
         let mut mysql = self.mysql("check");
-        mysql.resources = Some(containers::small_resources());
+        // A LimitRange that admits the instances admits these amounts too.
+        mysql.resources = containers::installer(self.settings, &self.revision.resources).resources;
         let mut spec = self.spec(mysql);
         spec.containers.truncate(1);
         spec.init_containers.get_or_insert_default().truncate(1);

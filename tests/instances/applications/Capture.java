@@ -16,6 +16,8 @@ public class Capture {
         settings.put("database.password", env.get("DB_PASSWORD"));
         settings.put("database.include.list", env.get("DB_DATABASE"));
         settings.put("database.server.id", "5400");
+        // By default Debezium notices a closed connection only after a minute.
+        settings.put("connect.keep.alive.interval.ms", "3000");
         settings.put("offset.storage.file.filename", arguments[0] + "/offsets");
         settings.put("schema.history.internal", "io.debezium.storage.file.history.FileSchemaHistory");
         settings.put("schema.history.internal.file.filename", arguments[0] + "/history");

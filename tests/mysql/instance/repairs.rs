@@ -78,9 +78,8 @@ async fn administrator_does_everyday_work(pod: &Pod) {
     }
     // MySQL lets an account with the global GRANT OPTION pass on every dynamic privilege.
     admin.query_drop("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO app").await.unwrap();
-    let request = Repair { may_write: true, ..Repair::default() };
-    let warned = async || pod.request(REPAIR, &request).await.warnings.into_iter().find(|it| it.contains("app@%"));
-    until("the warning", warned).await;
+    pod.request(REPAIR, &Repair { may_write: true, ..Repair::default() }).await;
+    pod.reports("the warning", |report| report.warnings.concat().contains("app@%")).await;
     pod.sql("SET GLOBAL super_read_only = ON").await;
     assert!(admin.query_drop("DROP VIEW app.v").await.unwrap_err().to_string().contains("1290"));
     pod.sql("SET GLOBAL read_only = OFF").await;
@@ -108,14 +107,14 @@ async fn accounts_are_repaired(pod: &Pod) {
 
 async fn tables_and_variables_are_repaired(pod: &Pod) {
     pod.sql(
-        "CREATE TABLE app.`a b` (id SERIAL, d INT, twice INT AS (d * 2) STORED, KEY (d) USING HASH) ENGINE = MEMORY ROW_FORMAT = FIXED; \
-         INSERT INTO app.`a b` (d) VALUES (1), (2), (3); DELETE FROM app.`a b` WHERE d = 3",
+        "CREATE TABLE app.`a b` (id SERIAL, d INT, hidden INT DEFAULT 7 INVISIBLE, KEY (d) USING HASH) ENGINE = MEMORY ROW_FORMAT = FIXED; \
+         INSERT INTO app.`a b` (d) VALUES (1), (2), (3); DELETE FROM app.`a b` WHERE d = 3; UPDATE app.`a b` SET hidden = 8",
     )
     .await;
     repairs(pod, "the MEMORY table app.a b to InnoDB").await;
     pod.sql("INSERT INTO app.`a b` (d) VALUES (4); CREATE TABLE app.c (id INT NOT NULL) ENGINE = CSV").await;
     repairs(pod, "the CSV table app.c to InnoDB").await;
-    assert_eq!(pod.sql("SELECT id, twice FROM app.`a b` ORDER BY id").await, "1 2 2 4 4 8");
+    assert_eq!(pod.sql("SELECT id, hidden FROM app.`a b` ORDER BY id").await, "1 8 2 8 4 7");
     assert_eq!(
         pod.sql("SELECT DISTINCT ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app' AND ENGINE <> ''")
             .await,

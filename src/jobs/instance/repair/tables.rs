@@ -100,10 +100,8 @@ async fn convert(sql: &mut Sql, table: &Table) -> Result<&'static str, SqlError>
         }
         _ => return Ok(""),
     }
-    let query = format!(
-        "SELECT COLUMN_NAME FROM information_schema.COLUMNS {} AND GENERATION_EXPRESSION = ''",
-        filter("TABLE", "NAME")
-    );
+    // `SELECT *` would leave out invisible columns.
+    let query = format!("SELECT COLUMN_NAME FROM information_schema.COLUMNS {}", filter("TABLE", "NAME"));
     let columns = Vec::from_iter(sql.rows(&query).await?.concat().iter().map(|it| identifier(it))).join(", ");
     sql.execute_unbounded(&format!(
         "CREATE TEMPORARY TABLE {copy} ENGINE = InnoDB AS SELECT {columns} FROM {name}; TRUNCATE TABLE {name}; \
