@@ -27,7 +27,7 @@ use super::{
 use crate::{
     api::{MysqlCluster, mysql_cluster::instances::status::Membership},
     render::{backups::size, instances},
-    sql_script::{self, CLIENT, Counted, Kind, Rules, SYSTEM_SCHEMAS, identifier},
+    sql_script::{self, CLIENT, Counted, DUMP_SESSION, Kind, Rules, SYSTEM_SCHEMAS, identifier},
 };
 
 /// Interval between progress messages.
@@ -79,6 +79,8 @@ struct Dump {
     input: Box<dyn Read + Send>,
     /// Size of the file in bytes.
     total: Option<u64>,
+    /// The only database that the dump may name.
+    database: Option<String>,
 }
 
 /// Loads a dump.
@@ -86,19 +88,19 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
     if let Some(name) = args.database.as_ref().filter(|name| SYSTEM_SCHEMAS.contains(&name.to_lowercase().as_str())) {
         return Err(PluginError::Usage(format!("the database {name} belongs to MySQL or Baton; choose another")).into());
     }
-    let dump = open(args.file.as_ref())?;
+    let dump = Dump { database: args.database.clone(), ..open(args.file.as_ref())? };
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let primary = Client::on(session, target, &sql::choose(&cluster, &Server::Primary)?.name);
     if let Some(name) = &args.database {
         primary.query(&format!("CREATE DATABASE IF NOT EXISTS {}", identifier(name)), QUERY_TIMEOUT).await?;
     }
     let database = args.database.iter().map(|name| format!("--database={name}"));
-    let (mut child, stdin) = spawn(primary.command().args(CLIENT).args(database))?;
+    let (mut child, stdin) = spawn(primary.command().args(CLIENT).arg(DUMP_SESSION).args(database))?;
     if !feed(session, &primary, dump, (&mut child, stdin)).await? {
         session.note("the load has stopped; the statements before the error were executed")?;
         return Ok(CommandOutcome::Failed);
     }
-    let executed = primary.query("SELECT REPLACE(@@global.gtid_executed, '\\n', '')", QUERY_TIMEOUT).await?;
+    let executed = primary.query("SELECT @@global.gtid_executed", QUERY_TIMEOUT).await?.replace('\n', "");
     let others =
         instances::all(&cluster).iter().filter(|it| it.name != primary.pod && it.membership == Membership::Member);
     for replica in others {
@@ -120,7 +122,7 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
 pub(crate) async fn pipe(session: &mut Session, target: &Target, args: &SqlArgs) -> Result<CommandOutcome, LoadError> {
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let client = Client::on(session, target, &sql::choose(&cluster, &args.server)?.name);
-    let (mut child, stdin) = spawn(client.command().args(sql::with_definers(&cluster, &args.mysql)))?;
+    let (mut child, stdin) = spawn(client.command().args(sql::arguments(&cluster, args)))?;
     let read_start = || {
         let mut start = vec![0; 4096];
         io::stdin().read(&mut start).map(|count| start[..count].to_vec())
@@ -133,7 +135,7 @@ pub(crate) async fn pipe(session: &mut Session, target: &Target, args: &SqlArgs)
     let is_dump = sql_script::is_dump(&start);
     let input = Cursor::new(start).chain(io::stdin());
     if is_dump {
-        let dump = Dump { input: Box::new(input), total: None };
+        let dump = Dump { input: Box::new(input), total: None, database: None };
         return feed(session, &client, dump, (&mut child, stdin)).await.map(outcome);
     }
     let mut rules = sql::script_rules(&cluster);
@@ -157,7 +159,7 @@ fn open(file: Option<&PathBuf>) -> Result<Dump, PluginError> {
         return if io::stdin().is_terminal() {
             Err(missing())
         } else {
-            Ok(Dump { input: Box::new(io::stdin()), total: None })
+            Ok(Dump { input: Box::new(io::stdin()), total: None, database: None })
         };
     };
     let unusable = |why: String| PluginError::Usage(format!("failed to open {}: {why}", path.display()));
@@ -167,7 +169,7 @@ fn open(file: Option<&PathBuf>) -> Result<Dump, PluginError> {
             Err(unusable("it is a directory, not the output of mysqldump".to_owned()))
         }
         (metadata, file) => {
-            Ok(Dump { input: Box::new(file), total: Some(metadata.len()).filter(|length| *length > 0) })
+            Ok(Dump { input: Box::new(file), total: Some(metadata.len()).filter(|length| *length > 0), database: None })
         }
     }
 }
@@ -185,11 +187,12 @@ fn spawn(command: &mut Command) -> Result<(Child, PipeWriter), PluginError> {
 async fn feed(
     session: &mut Session,
     server: &Client,
-    Dump { input, total }: Dump,
+    Dump { input, total, database }: Dump,
     (child, stdin): (&mut Child, PipeWriter),
 ) -> Result<bool, LoadError> {
     let mut rules =
         Rules::new(Kind::Dump, server.query(DEFINERS, QUERY_TIMEOUT).await?.lines().map(str::to_owned).collect());
+    rules.database = database;
     let read = Arc::new(AtomicU64::new(0));
     let input = Counted(input, Arc::clone(&read));
     let copy = in_thread(move || {
@@ -251,7 +254,8 @@ impl Client {
     /// Returns the rows of a statement as lines.
     async fn query(&self, statement: &str, limit: Duration) -> Result<String, LoadError> {
         let failed = |why: &str| LoadError::Statement { pod: self.pod.clone(), why: why.to_owned() };
-        let output = timeout(limit, self.command().args(["-NBe", statement]).stdin(Stdio::null()).output()).await;
+        let output =
+            timeout(limit, self.command().args(["--raw", "-NBe", statement]).stdin(Stdio::null()).output()).await;
         let output = output.map_err(|_| failed("there was no response"))?.map_err(sql::missing_kubectl)?;
         match output.status.success() {
             true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),

@@ -14,7 +14,7 @@ use crate::{
         },
     },
     render::{command, instances},
-    sql_script::{self, Kind, Rules},
+    sql_script::{self, Kind, Rules, SCRIPT_SESSION, UTF8},
 };
 
 /// The instance to connect to.
@@ -45,7 +45,7 @@ pub(crate) struct SqlArgs {
 pub(crate) async fn kubectl(access: &Access, target: &Target, args: &SqlArgs) -> Result<Command, PluginError> {
     let cluster: MysqlCluster = access.get(&args.cluster).await?;
     let mut kubectl = client(access, target, &choose(&cluster, &args.server)?.name, args.terminal);
-    kubectl.args(with_definers(&cluster, &args.mysql));
+    kubectl.args(arguments(&cluster, args));
     Ok(kubectl)
 }
 
@@ -58,8 +58,18 @@ pub(super) fn script_rules(cluster: &MysqlCluster) -> Rules {
     }
 }
 
+/// Returns the client's arguments. An interactive session keeps the server's `autocommit`.
+pub(super) fn arguments(cluster: &MysqlCluster, args: &SqlArgs) -> Vec<OsString> {
+    let executes = |flag: &str| match flag.strip_prefix("--") {
+        Some(name) => name.starts_with("execute"),
+        None => flag.starts_with('-') && flag.contains('e'),
+    };
+    let is_script = !args.terminal || args.mysql.iter().filter_map(|it| it.to_str()).any(executes);
+    is_script.then(|| SCRIPT_SESSION.into()).into_iter().chain(with_definers(cluster, &args.mysql)).collect()
+}
+
 /// Applies [`script_rules`] to the statements among the client's arguments.
-pub(super) fn with_definers(cluster: &MysqlCluster, arguments: &[OsString]) -> Vec<OsString> {
+fn with_definers(cluster: &MysqlCluster, arguments: &[OsString]) -> Vec<OsString> {
     let adapt = |argument: &OsString| {
         let text = argument.to_str()?;
         let flag = ["--execute=", "-e"].into_iter().find(|flag| text.starts_with(flag)).unwrap_or_default();
@@ -76,7 +86,7 @@ pub(super) fn client(access: &Access, target: &Target, pod: &str, terminal: bool
     kubectl.arg("-i").args(terminal.then_some("-t"));
     // The prefix keeps kubectl from reading a name from the status as a flag.
     kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
-    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}"));
+    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).arg(UTF8);
     kubectl
 }
 
@@ -155,7 +165,8 @@ mod tests {
         assert_eq!(
             line(&managed(), &target, Server::Primary, true).await,
             "--kubeconfig|/k|--context|east|--namespace|prod|exec|-i|-t|pod/shop-1|-c|mysql|--|mysql|\
-             --defaults-file=/run/baton/client.cnf|-e|DO 1"
+             --defaults-file=/run/baton/client.cnf|--default-character-set=utf8mb4|--init-command=SET autocommit = 1|\
+             -e|DO 1"
         );
     }
 

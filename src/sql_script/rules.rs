@@ -23,7 +23,7 @@ pub(super) enum Verdict {
     Run(Vec<Edit>),
     Omit,
     /// The dump cannot be loaded, for this reason.
-    Refuse(&'static str),
+    Refuse(String),
 }
 
 pub(super) type Edit = (Range<usize>, String);
@@ -47,13 +47,15 @@ pub(crate) struct Rules {
     accounts: BTreeSet<String>,
     /// The current database, if it is a system schema.
     system_schema: Option<String>,
+    /// The only database that a dump may name, besides the system schemas.
+    pub(crate) database: Option<String>,
     /// Number of times that each kind of change was made.
     pub(crate) changes: BTreeMap<String, u64>,
 }
 
 impl Rules {
     pub(crate) fn new(kind: Kind, accounts: BTreeSet<String>) -> Self {
-        Self { kind, accounts, system_schema: None, changes: BTreeMap::new() }
+        Self { kind, accounts, system_schema: None, database: None, changes: BTreeMap::new() }
     }
 
     /// Creates the rules for a server of which only the administrator's account is known.
@@ -81,6 +83,14 @@ impl Rules {
         let second = |names: &[&str]| words.get(1).is_some_and(|word| word.is(names));
         let database = (first.is(&["use"]) || second(&["database", "schema"])).then(|| database_in(words)).flatten();
         let system = database.filter(|name| SYSTEM_SCHEMAS.contains(name)).map(str::to_owned);
+        let other = |(named, wanted): &(&str, &String)| system.is_none() && *named != wanted.to_lowercase();
+        let selects = first.is(&["use", "create", "drop"]);
+        if let Some((named, wanted)) = database.zip(self.database.as_ref()).filter(|names| selects && other(names)) {
+            return Verdict::Refuse(format!(
+                "the dump would write to the database {named}, not to {wanted}; leave out --database, or make the dump \
+                 without --databases"
+            ));
+        }
         if first.is(&["use"]) {
             self.system_schema.clone_from(&system);
         }
@@ -110,7 +120,9 @@ impl Rules {
         match assignments.iter().find_map(|assignment| forbidden(assignment)) {
             Some(what) if assignments.len() == 1 => return self.omit(format!("left out statements that set {what}")),
             Some(_) => {
-                return Verdict::Refuse("it sets sql_log_bin, a GTID or a global variable among other variables");
+                return Verdict::Refuse(
+                    "it sets sql_log_bin, a GTID or a global variable among other variables".to_owned(),
+                );
             }
             None => {}
         }

@@ -10,6 +10,10 @@ use std::{
 
 use flate2::read::MultiGzDecoder;
 
+/// The mark of a tar archive, and its position.
+const TAR_MAGIC: &[u8] = b"ustar";
+const TAR_MAGIC_AT: usize = 257;
+
 /// A reader that adds the number of bytes to a shared counter.
 pub(crate) struct Counted<R>(pub(crate) R, pub(crate) Arc<AtomicU64>);
 
@@ -25,21 +29,36 @@ impl<R: Read> Read for Counted<R> {
 ///
 /// # Errors
 /// The dump cannot be read, is empty, or has another format.
-pub(crate) fn decompress(mut input: impl Read + 'static) -> io::Result<Box<dyn Read>> {
-    let mut magic = Vec::new();
-    input.by_ref().take(4).read_to_end(&mut magic)?;
-    let input = Cursor::new(magic.clone()).chain(input);
-    let convert = |format: &str, command: &str| {
-        Err(io::Error::other(format!("it is in the format {format}; pipe it through `{command}`, and name no file")))
+pub(crate) fn decompress(input: impl Read + 'static) -> io::Result<Box<dyn Read>> {
+    let (magic, input) = peek(input, 4)?;
+    let text: Box<dyn Read> = match magic.as_slice() {
+        [0x1F, 0x8B, ..] => Box::new(MultiGzDecoder::new(input)),
+        // `pzstd` starts with a skippable frame.
+        [0x28, 0xB5, 0x2F, 0xFD] | [0x50..=0x5F, 0x2A, 0x4D, 0x18] => Box::new(zstd::Decoder::new(input)?),
+        _ => Box::new(input),
     };
-    match magic.as_slice() {
-        [] => Err(io::Error::other("it is empty")),
-        [0x1F, 0x8B, ..] => Ok(Box::new(MultiGzDecoder::new(input))),
-        [0x28, 0xB5, 0x2F, 0xFD] => Ok(Box::new(zstd::Decoder::new(input)?)),
-        [0xFD, b'7', b'z', b'X'] => convert("xz", "xz -dc"),
-        [b'B', b'Z', b'h', _] => convert("bzip2", "bzip2 -dc"),
-        [b'P', b'K', 3, 4] => convert("zip", "unzip -p"),
-        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => convert("UTF-16", "iconv -f UTF-16 -t UTF-8"),
-        _ => Ok(Box::new(input)),
-    }
+    let (start, text) = peek(text, TAR_MAGIC_AT + TAR_MAGIC.len())?;
+    let (format, command) = match start.as_slice() {
+        [] => return Err(io::Error::other("it is empty")),
+        [0x1F, 0x8B, ..] => ("gzip, twice", "gzip -dc"),
+        [0xFD, b'7', b'z', b'X', ..] => ("xz", "xz -dc"),
+        [b'B', b'Z', b'h', ..] => ("bzip2", "bzip2 -dc"),
+        [0x04, 0x22, 0x4D, 0x18, ..] => ("lz4", "lz4 -dc"),
+        [b'7', b'z', 0xBC, 0xAF, ..] => ("7z", "7z x -so"),
+        [b'P', b'K', 3, 4, ..] => ("zip", "unzip -p"),
+        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => ("UTF-16", "iconv -f UTF-16 -t UTF-8"),
+        _ if start.get(TAR_MAGIC_AT..) == Some(TAR_MAGIC) && start.contains(&0) => ("tar", "tar -xOf"),
+        _ => return Ok(Box::new(text)),
+    };
+    Err(io::Error::other(format!("it is in the format {format}; pipe it through `{command}`, and name no file")))
+}
+
+/// Returns the first `count` bytes, and a reader that starts with them again.
+///
+/// # Errors
+/// The input cannot be read.
+pub(crate) fn peek<R: Read>(mut input: R, count: usize) -> io::Result<(Vec<u8>, impl Read)> {
+    let mut start = Vec::new();
+    input.by_ref().take(count as u64).read_to_end(&mut start)?;
+    Ok((start.clone(), Cursor::new(start).chain(input)))
 }

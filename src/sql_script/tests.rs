@@ -92,7 +92,11 @@ fn dump_that_is_cut_off_is_an_error_and_its_last_statement_does_not_run() {
 fn compression_is_recognized_by_content() {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
     gzip.write_all(b"DO 1;").unwrap();
-    for compressed in [gzip.finish().unwrap(), zstd::encode_all(&b"DO 1;"[..], 1).unwrap()] {
+    let frame = zstd::encode_all(&b"DO 1;"[..], 1).unwrap();
+    let parallel = [&[0x50, 0x2A, 0x4D, 0x18, 4, 0, 0, 0, 0, 0, 0, 0], &frame[..]].concat();
+    let archive = zstd::encode_all(&[&[0; 257][..], b"ustar"].concat()[..], 1).unwrap();
+    assert!(copied(&archive).1.unwrap_err().to_string().contains("format tar"));
+    for compressed in [gzip.finish().unwrap(), frame, parallel] {
         assert_eq!(copied(&compressed).0, "DO 1;");
         assert!(copied(&compressed[..compressed.len() - 2]).1.is_err());
     }

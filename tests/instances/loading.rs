@@ -53,6 +53,15 @@ fn dumps_reach_every_instance_and_survive_a_crash() {
     shell(&format!("cat {} | {plugin} load shop --database app", old.display())).unwrap();
     ["app", "piped"].iter().for_each(|database| assert_loaded(&cluster, database));
 
+    cluster.case("a dump of another database is refused before it changes anything");
+    cluster.sql(&cluster.primary(), "CREATE TABLE old.kept (id INT PRIMARY KEY)");
+    let error = shell(&format!("echo 'DROP DATABASE old; USE old;' | {plugin} load shop --database copy")).unwrap_err();
+    assert!(error.contains("the database old, not to copy"), "{error}");
+    cluster.sql(&cluster.primary(), "DROP TABLE old.kept");
+    server_options_do_not_change_the_rows(&cluster, &|input, command| {
+        attempt("bash", &["-c", &format!("{plugin} {command}")], input).unwrap();
+    });
+
     cluster.case("a dump that is cut off, and one with an error");
     let cut = shell(&format!("head -n 40 {} | {plugin} load shop --database cut", modern.display())).unwrap_err();
     assert!(cut.contains("cut off"), "{cut}");
@@ -97,6 +106,20 @@ fn dump(series: Series, dumps: &[(&str, &Path)]) {
         let line = format!("{} {options} {login} {words} > {}", mysqldump.display(), file.display());
         run("bash", &["-o", "pipefail", "-c", &line], "");
     }
+}
+
+fn server_options_do_not_change_the_rows(cluster: &Cluster, plugin: &dyn Fn(&str, &str)) {
+    cluster.case("the server's autocommit and sql_mode, and the container's locale, do not change the rows");
+    let primary = cluster.primary();
+    cluster.sql(&primary, "CREATE TABLE old.towns (id INT PRIMARY KEY, name TEXT)");
+    // The writers' sessions are open already, and keep their settings.
+    cluster
+        .sql(&primary, "SET GLOBAL autocommit = 0, GLOBAL sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ZERO_DATE'");
+    plugin("INSERT INTO towns VALUES (1, 'ö\\n');", "load shop --database old");
+    plugin("INSERT INTO towns VALUES (2, 'ö');", "sql shop -- old");
+    plugin("", "sql shop -- old -e \"INSERT INTO towns VALUES (3, 'ö')\"");
+    cluster.sql(&primary, "SET GLOBAL autocommit = 1, GLOBAL sql_mode = DEFAULT");
+    cluster.wait_everywhere("SELECT GROUP_CONCAT(HEX(name) ORDER BY id) FROM old.towns", "C3B60A,C3B6,C3B6");
 }
 
 fn assert_loaded(cluster: &Cluster, database: &str) {

@@ -1,7 +1,7 @@
 //! Runs the scripts of `spec.instances.initSql` on a new data directory, before it gets its name.
 
 use std::{
-    io::{self, BufRead, BufReader, BufWriter, Cursor, ErrorKind, PipeWriter},
+    io::{self, BufWriter, Cursor, ErrorKind, Write},
     process::Stdio,
     time::Duration,
 };
@@ -18,7 +18,7 @@ use crate::{
         },
         report::printable,
     },
-    sql_script::{self, CLIENT, Kind, Rules, identifier},
+    sql_script::{self, CLIENT, Kind, Rules, SCRIPT_SESSION, identifier},
 };
 
 /// Time for one script, and for the clean shutdown.
@@ -59,7 +59,7 @@ pub(super) async fn run(manager: &Manager, scripts: &[Script]) -> Result<(), Pro
 async fn execute(manager: &Manager, script: &Script) -> Result<(), String> {
     let image = &manager.settings.image;
     let mut client = Command::new(image.find("mysql").ok_or("the image has no mysql client")?);
-    client.arg(format!("--defaults-file={}", image.client_file().display())).args(CLIENT);
+    client.arg(format!("--defaults-file={}", image.client_file().display())).args(CLIENT).arg(SCRIPT_SESSION);
     if let Some(name) = &script.database {
         let create = async {
             manager.connect().await?.execute(&format!("CREATE DATABASE IF NOT EXISTS {}", identifier(name))).await
@@ -88,10 +88,9 @@ async fn execute(manager: &Manager, script: &Script) -> Result<(), String> {
     }
 }
 
-fn feed(content: Vec<u8>, client: PipeWriter) -> io::Result<Rules> {
-    let mut text = BufReader::new(sql_script::decompress(Cursor::new(content))?);
-    let mut rules =
-        Rules::with_administrator(if sql_script::is_dump(text.fill_buf()?) { Kind::Dump } else { Kind::Setup });
+fn feed(content: Vec<u8>, client: impl Write) -> io::Result<Rules> {
+    let (start, text) = sql_script::peek(sql_script::decompress(Cursor::new(content))?, 4096)?;
+    let mut rules = Rules::with_administrator(if sql_script::is_dump(&start) { Kind::Dump } else { Kind::Setup });
     sql_script::copy(text, BufWriter::new(client), &mut rules).map(|()| rules)
 }
 
@@ -100,4 +99,19 @@ fn describe(stderr: &str, secret: bool) -> String {
     let error = stderr.find("ERROR").map_or(stderr, |start| &stderr[start..]);
     let error = if secret { error.split([':', '\n']).next().unwrap_or_default() } else { error };
     printable::line(&error.trim().chars().take(ERROR_LEN_MAX).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_dump_loses_statements() {
+        let runs = |start: &str| {
+            let (script, mut output) = (format!("{}{start}\nSET sql_log_bin = 0;", "\n".repeat(900)), Vec::new());
+            feed(script.into_bytes(), &mut output).unwrap();
+            String::from_utf8(output).unwrap().contains("sql_log_bin")
+        };
+        assert!(runs("DO 1;") && !runs("SET @MYSQLDUMP_TEMP_LOG_BIN = 1;"));
+    }
 }
