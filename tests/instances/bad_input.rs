@@ -96,8 +96,8 @@ fn impossible_counts(cluster: &Cluster) {
 fn setting_that_does_not_start(cluster: &Cluster) {
     cluster.case("a setting that passes validation and does not start stops at one replica");
     let (pods, primary) = (cluster.pods(), cluster.primary());
-    cluster.change(&json!({ "config": { "default_time_zone": "Nowhere/Land" } }));
-    assert_reported(cluster, "InvalidConfig", "Nowhere/Land");
+    cluster.change(&json!({ "config": { "innodb_temp_data_file_path": "nonsense" } }));
+    assert_reported(cluster, "InvalidConfig", "innodb_temp_data_file_path=nonsense");
     let broken = cluster.deleted_since(&pods);
     assert!(broken.len() == 1 && broken[0] != primary, "restarted: {broken:?}");
     stays(|| {
@@ -107,9 +107,9 @@ fn setting_that_does_not_start(cluster: &Cluster) {
     });
 
     cluster.case("reverting the setting repairs the replica");
-    cluster.change(&json!({ "config": { "default_time_zone": null } }));
+    cluster.change(&json!({ "config": { "innodb_temp_data_file_path": null } }));
     cluster.settle();
-    assert_eq!(until("the replica", || cluster.try_sql(&broken[0], "SELECT @@time_zone")), "SYSTEM");
+    assert_eq!(until("the replica", || cluster.try_sql(&broken[0], "SELECT 1")), "1");
     assert_eq!(cluster.deleted_since(&pods), broken);
     assert_eq!(cluster.primary(), primary);
 }

@@ -223,6 +223,7 @@ async fn configures(pod: &Pod) {
     for (name, value, why) in [
         ("max_connections", "0", "max_connections cannot be set to 0 (MySQL would change it to 1)"),
         ("sql_mode", "NONSENSE", "sql_mode cannot be set to NONSENSE"),
+        ("default_time_zone", "Nowhere/Land", "default_time_zone cannot be set to Nowhere/Land"),
         ("max_conections", "5", "unknown variable 'max_conections=5'"),
     ] {
         let mut bad = config(&changed);

@@ -123,7 +123,10 @@ async fn set_all(manager: &Manager, live: &mut Config, wanted: &Config) -> Resul
 
 /// Sets one option to its value in `wanted`, or to its default. A rejected value leaves the variable as it was.
 async fn set(sql: &mut Sql, name: &str, wanted: &Config) -> Result<Outcome, SqlError> {
+    let system = "SYSTEM".to_owned();
     let (name, value) = match (options::strict(name), wanted.get(name)) {
+        // The variable has another name than the option. A server with an unknown zone would not start.
+        ("default_time_zone", value) => ("time_zone", value.or(Some(&system))),
         // `DEFAULT` would be the collation with which the server started.
         (COLLATION, None) => (CHARACTER_SET, wanted.get(CHARACTER_SET)),
         other => other,

@@ -15,11 +15,12 @@ const ERROR_LEN_MAX: usize = 300;
 const FULL: [&str; 5] =
     ["No space left on device", "Disk is full", "Disk quota exceeded", "error number 28 ", "Out of disk space"];
 /// Parts of the messages that MySQL logs for a bad option.
-const INVALID: [&str; 6] = [
+const INVALID: [&str; 7] = [
     "unknown variable",
     "unknown option",
     "Error while setting value",
     "unknown default time zone",
+    "Unable to parse innodb_",
     "Different lower_case_table_names",
     "innodb_page_size start-up parameter",
 ];
