@@ -11,7 +11,10 @@ const MODULES: &[(&str, &[&str])] = &[
     ("password_hash", &[]),
     ("sql_script", &["api"]),
     ("k8s", &["api", "engine", "telemetry", "compat"]),
-    ("controllers", &["api", "backup", "k8s", "mysql", "http_client", "sql_script", "telemetry", "engine"]),
+    (
+        "controllers",
+        &["api", "backup", "k8s", "mysql", "http_client", "password_hash", "sql_script", "telemetry", "engine"],
+    ),
     (
         "jobs",
         &["backup", "controllers", "k8s", "mysql", "http_client", "password_hash", "sql_script", "telemetry", "engine"],
@@ -19,7 +22,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("render", &["api", "controllers"]),
     ("plugin", &["render", "controllers", "api", "k8s", "sql_script"]),
     ("import", &["api"]),
-    ("http", &["render", "api", "password_hash", "engine"]),
+    ("http", &["render", "api", "engine"]),
     ("operator", &["controllers", "http", "k8s", "telemetry", "engine"]),
     (
         "cli",

@@ -153,7 +153,8 @@ async fn refusals_name_their_cause_and_a_deletion_never_hangs_without_one() {
     let own = secret(&fixture, "app").await;
     apply(&fixture, USER, "app", json!({}), "AccountExists").await;
     assert!(can(primary, "app", "app", "USE app").await);
-    apply(&fixture, USER, "app", json!({ "adopt": true }), "Ready").await;
+    let message = apply(&fixture, USER, "app", json!({ "adopt": true }), "Ready").await;
+    assert!(message.contains("line break after the password"), "{message}");
     assert!(!can(primary, "app", "it's \\ new", "USE app").await, "grants are exact");
     delete(&fixture, USER, "app").await;
     assert!(can(primary, "app", "it's \\ new", "DO 1").await, "an adopted account is retained");
@@ -222,10 +223,12 @@ async fn account_gets_no_grants_or_password_of_another_and_survives_a_rename() {
         apply(&fixture, USER, new, web(more), "Duplicate").await;
         let finalizers = async || fixture.kubernetes.get(USER, old).await.unwrap().unwrap().metadata.finalizers;
         until(&fixture, "a finalizer", async || finalizers().await.is_some_and(|all| !all.is_empty())).await;
-        let executed = primary.value("SELECT @@global.gtid_executed").await.unwrap();
+        // Setting the password again would change the salt.
+        let hash = async || primary.value("SELECT HEX(authentication_string) FROM mysql.user WHERE User = 'web'").await;
+        let before = hash().await.unwrap();
         delete(&fixture, USER, old).await;
         reaches(&fixture, USER, new, "Ready").await;
-        assert_eq!(primary.value("SELECT @@global.gtid_executed").await.unwrap(), executed, "{old} to {new}");
+        assert_eq!(hash().await.unwrap(), before, "{old} to {new}");
         assert!(can(primary, "web", &password, "DO 1").await, "{old} to {new}");
     }
     assert_eq!(key(&secret(&fixture, "web-4").await, "password"), password);

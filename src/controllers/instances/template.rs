@@ -2,7 +2,7 @@
 
 use k8s_openapi::{
     DeepMerge,
-    api::core::v1::{Container, PodSecurityContext, SecurityContext, Volume, VolumeMount},
+    api::core::v1::{Container, PodSecurityContext, ResourceRequirements, SecurityContext, Volume, VolumeMount},
 };
 
 /// Adds Baton's volumes to the template's. A template must declare each volume that a sidecar mounts, so an `emptyDir`
@@ -30,6 +30,28 @@ pub(super) fn pull_policy(given: &Container) -> Option<String> {
     let name = given.image.as_deref().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
     let defaults_to_always = name.split_once(':').is_none_or(|(_, tag)| tag == "latest");
     given.image_pull_policy.clone().filter(|policy| policy != "Always" || !defaults_to_always)
+}
+
+/// Describes each setting of the template's `mysql` container that has no effect, and what to use instead.
+pub(super) fn ignored(given: &Container) -> Vec<String> {
+    let config = "options belong in spec.instances.config";
+    let mounts = |start: &str| given.volume_mounts.iter().flatten().any(|mount| mount.mount_path.starts_with(start));
+    let has_resources = given.resources.as_ref().is_some_and(|it| *it != ResourceRequirements::default());
+    let has_probe = [&given.liveness_probe, &given.readiness_probe, &given.startup_probe].iter().any(|it| it.is_some());
+    let variables = ["MYSQL_ROOT_PASSWORD", "MYSQL_DATABASE", "MYSQL_USER", "MYSQL_PASSWORD"];
+    let has_variable = given.env.iter().flatten().any(|variable| variables.contains(&variable.name.as_str()));
+    [
+        (given.command.is_some() || given.args.is_some(), "command and args", config),
+        (mounts("/etc/mysql") || mounts("/etc/my.cnf"), "option files", config),
+        (mounts("/docker-entrypoint-initdb.d"), "entrypoint scripts", "use spec.instances.initSql"),
+        (has_variable, "variables such as MYSQL_USER", "use a MysqlUser and a MysqlDatabase"),
+        (has_resources, "resources", "use spec.instances.resources"),
+        (has_probe || given.lifecycle.is_some(), "probes and lifecycle hooks", "Baton supervises the server itself"),
+    ]
+    .into_iter()
+    .filter(|(is_set, ..)| *is_set)
+    .map(|(_, what, advice)| format!("the {what} of the PodTemplate's container mysql are ignored; {advice}"))
+    .collect()
 }
 
 /// Overrides Baton's security context of the pod with the fields that the template sets.

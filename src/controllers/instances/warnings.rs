@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use k8s_openapi::api::core::v1::{Container, PodTemplateSpec};
 use serde::{Deserialize, de::IgnoredAny};
 
-use super::{options, spec::Cluster};
-use crate::api::{mysql_cluster::instances::Resources, quantity::Quantity};
+use super::{options, spec::Cluster, template};
+use crate::api::{
+    mysql_cluster::instances::{Resources, names::CONTAINER},
+    quantity::Quantity,
+};
 
 /// The annotation in which `kubectl apply` keeps the manifest.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -34,7 +38,23 @@ pub(super) fn of(cluster: &Cluster) -> Vec<String> {
     let unused = !cluster.additions.init_sql.is_empty() && !cluster.object.spec.has_only_instances();
     let unused =
         unused.then(|| "spec.instances.initSql has no effect, because the instances clone existing servers".to_owned());
-    images.chain(unused).chain(resources).chain(sizes).chain(empty).chain(rounded).take(WARNINGS_MAX).collect()
+    let ignored = template_container(cluster).as_ref().map(template::ignored).unwrap_or_default();
+    images
+        .chain(unused)
+        .chain(ignored)
+        .chain(resources)
+        .chain(sizes)
+        .chain(empty)
+        .chain(rounded)
+        .take(WARNINGS_MAX)
+        .collect()
+}
+
+/// Returns the container `mysql` of the newest revision's PodTemplate.
+fn template_container(cluster: &Cluster) -> Option<Container> {
+    let template: PodTemplateSpec =
+        serde_json::from_str(cluster.rollout.revisions.last()?.pod_template.as_ref()?).ok()?;
+    template.spec?.containers.into_iter().find(|container| container.name == CONTAINER)
 }
 
 /// Warns about an image whose tag can move to another release series.
@@ -113,6 +133,22 @@ mod tests {
         for image in ["mysql:8.4", "mysql@sha256:0", "registry:5000/mysql:8.4-oracle"] {
             assert_eq!(of(&cluster(&json!({ "image": image, "resources": resources, "config": config }))), [""; 0]);
         }
+    }
+
+    #[test]
+    fn ignored_settings_of_the_template_are_reported() {
+        let warnings = |mysql: Value| {
+            let (mut cluster, template) = (cluster(&json!({})), json!({ "spec": { "containers": [mysql] } }));
+            let revision = cluster.target(Some(&serde_json::from_value(template).unwrap())).unwrap();
+            cluster.rollout.revisions.push(revision);
+            of(&cluster)
+        };
+        assert_eq!(warnings(json!({ "name": "mysql", "image": "unused", "resources": {} })), [""; 0]);
+        let mounts = json!([{ "name": "options", "mountPath": "/etc/mysql/conf.d" }]);
+        let resources = json!({ "limits": { "memory": "1Gi" } });
+        let found =
+            warnings(json!({ "name": "mysql", "args": ["--a"], "volumeMounts": mounts, "resources": resources }));
+        assert!(found.len() == 3 && found[2].ends_with("use spec.instances.resources"), "{found:?}");
     }
 
     #[test]

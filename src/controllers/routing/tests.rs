@@ -30,7 +30,10 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
     assert_eq!((to, *epoch), (&addr("db-1:3306"), Epoch(3)));
     for during in [None, writer(false)] {
         let during = targets(&ClusterView { writer: during, ..writable.clone() });
-        assert_eq!(during.keys().collect::<Vec<_>>(), ["Service shop-replicas", "proxy inner"]);
+        assert_eq!(
+            during.keys().collect::<Vec<_>>(),
+            ["Service shop-replicas", "proxy inner", "the options of Service shop-replicas"]
+        );
         let Some(Route::Hostgroups { groups, .. }) = during.get("proxy inner") else { panic!("{during:?}") };
         let reading = proxysql::Group { id: 20, members: proxysql::Members::Readers(readers.clone()) };
         assert_eq!(*groups, [reading], "the writer hostgroup is unchanged");

@@ -54,6 +54,8 @@ pub(super) struct Credentials {
     pub(super) password: SecretString,
     /// Whether Baton generated the Secret.
     pub(super) generated: bool,
+    /// Whether the Secret has a line break after the password.
+    pub(super) trimmed: bool,
 }
 
 /// Returns the name of the user's Secret.
@@ -77,7 +79,9 @@ pub(super) async fn ensure(
     if found.as_ref().is_some_and(|secret| !is_generated(secret, user)) {
         let message = format!("Secret {name} has no password; set its key password, or choose another spec.secretName");
         let password = stored.ok_or_else(|| Problem::stalled("SecretIncomplete", message))?;
-        return Ok(Credentials { password, generated: false });
+        let raw = found.as_ref().and_then(|secret| secret.data.as_ref()?.get("password"));
+        let trimmed = raw.is_some_and(|raw| raw.0.len() > password.expose_secret().len());
+        return Ok(Credentials { password, generated: false, trimmed });
     }
     let password = stored.map_or_else(password::generate, Ok)?;
     let metadata = ObjectMeta { name: Some(name.clone()), ..ObjectMeta::default() };
@@ -95,7 +99,7 @@ pub(super) async fn ensure(
         }
         Some(_) => {}
     }
-    Ok(Credentials { password, generated: true })
+    Ok(Credentials { password, generated: true, trimmed: false })
 }
 
 /// Returns the problem that the Secret `name` belongs to `owner`.

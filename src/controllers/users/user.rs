@@ -125,6 +125,10 @@ impl Managed for MysqlUser {
                 credentials.generated && endpoint.host.is_none(),
                 "; the Secret has no host and uri, because the MysqlCluster has neither routing.primaryService nor domain",
             ),
+            (
+                credentials.trimmed,
+                "; warning: Baton ignores the line break after the password, but a pod that reads the Secret gets it; remove it",
+            ),
             (keep_old_s < keep_s, "; spec.keepOldPassword has no effect before MySQL 8.0.14"),
             (found.is_some_and(|found| found.locked), "; the account is locked, which Baton does not change"),
         ];

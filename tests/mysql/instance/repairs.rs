@@ -40,7 +40,9 @@ async fn repairs(pod: &Pod, part: &str) {
     let request = Repair { accounts: generated().ensure, may_write: true, ..Repair::default() };
     let since = jiff::Timestamp::now().as_microsecond();
     let noticed = async || {
-        let report = pod.request(REPAIR, &request).await;
+        // A repair can restart the server, and the manager refuses the request meanwhile.
+        pod.post(REPAIR, &request).await;
+        let report = pod.reports("a report", |_| true).await;
         report.notices.iter().find(|notice| notice.at_us >= since && notice.message.contains(part)).map(drop)
     };
     until(part, noticed).await;

@@ -26,12 +26,18 @@ pub async fn client() -> Client {
 pub async fn with_resources() -> Client {
     let client = client().await;
     let api = Api::<CustomResourceDefinition>::all(client.clone());
+    let mut newest = None;
     for crd in crds::definitions().unwrap() {
         let name = crd.name_any();
         let apply = PatchParams::apply("baton-test").force();
         api.patch(&name, &apply, &Patch::Apply(&crd)).await.unwrap();
         let established = await_condition(api.clone(), &name, is_crd_established());
-        tokio::time::timeout(Duration::from_secs(120), established).await.expect("established within 120 s").unwrap();
+        let crd = tokio::time::timeout(Duration::from_secs(120), established).await.expect("established within 120 s");
+        let conditions = crd.unwrap().unwrap().status.unwrap().conditions.unwrap();
+        newest = newest.max(conditions.into_iter().filter_map(|it| it.last_transition_time).map(|time| time.0).max());
     }
+    // The API server delays each creation by 2 s during the first 5 s of a definition.
+    let age = jiff::Timestamp::now().duration_since(newest.unwrap()).unsigned_abs();
+    tokio::time::sleep(Duration::from_secs(5).saturating_sub(age)).await;
     client
 }
