@@ -207,6 +207,38 @@ async fn fence_confirms_no_commit_of_a_client_that_reconnects(series: Series) {
     assert_eq!(confirmed.load(Ordering::SeqCst), 0, "fencing must not confirm any commit to a client");
 }
 
+/// The rollback of a killed statement delays `super_read_only`, and an administrator can reconnect meanwhile.
+#[tokio::test]
+async fn fence_keeps_semi_sync_until_the_server_is_read_only() {
+    let topology =
+        Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(Series::Mysql84, 0) }).await.unwrap();
+    let (server, addr, acts) = (&topology.servers[0], topology.addresses().remove(0), Acts::new(options()));
+    acts.act(&addr, Action::SemiSyncSource { on: false, wait_count: 0 }).await;
+    server.query("CREATE TABLE app.t (id SERIAL, text CHAR(40), KEY (text))").await.unwrap();
+    acts.act(&addr, Action::SemiSyncSource { on: true, wait_count: 1 }).await;
+    let mut client = Conn::new(servers::options(&addr, Account::App)).await.unwrap();
+    let endless = "INSERT /*+ SET_VAR(cte_max_recursion_depth = 1000) */ INTO app.t (text) WITH RECURSIVE n (i) AS \
+        (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 999) SELECT MD5(RAND()) FROM n a, n b, n c";
+    let writing = tokio::spawn(async move { client.query_drop(endless).await });
+    let large = "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 150000";
+    eventually("a large statement", 120 * SECOND, async || {
+        // InnoDB refreshes this table only after 100 ms without a reader.
+        sleep(SECOND / 5).await;
+        Ok(server.value(large).await? == "1")
+    })
+    .await
+    .unwrap();
+    let fenced = acts.act(&addr, Action::Fence).await;
+    assert!(fenced.settings.super_read_only || fenced.semi_sync.source.is_some_and(|source| source.enabled));
+    assert!(writing.await.unwrap().is_err());
+    eventually("a repeated fence", 120 * SECOND, async || {
+        let fenced = acts.act(&addr, Action::Fence).await;
+        Ok(fenced.settings.super_read_only && fenced.semi_sync.source.is_some_and(|source| !source.enabled))
+    })
+    .await
+    .unwrap();
+}
+
 /// Setting `super_read_only` takes two locks. A server that got only the first is already `read_only`, so the failure
 /// must not be reported as "nothing changed".
 #[tokio::test]

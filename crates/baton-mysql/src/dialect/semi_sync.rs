@@ -15,6 +15,11 @@ pub fn source(naming: SemiSyncNaming, on: bool, wait_count: Option<u32>) -> Vec<
     count.into_iter().chain([format!("SET GLOBAL {name}_enabled = {}", switch(on))]).collect()
 }
 
+/// Builds the query whose column `id` is 1 if the source side is enabled.
+pub(crate) fn source_enabled(naming: SemiSyncNaming) -> String {
+    format!("SELECT @@global.{}_enabled AS id", naming.source())
+}
+
 /// Builds the statement that enables or disables semi-sync on the replica side.
 #[must_use]
 pub fn replica(naming: SemiSyncNaming, on: bool) -> String {

@@ -52,7 +52,9 @@ impl ActionContext<'_> {
             }
             None => Box::pin(self.block_clients_without_offline_mode()).await?,
         }
-        self.set_semi_sync_source(false).await?;
+        // A commit or a rollback that hangs keeps the server from becoming read-only. Until the fence is repeated, only
+        // semi-sync keeps an administrator's commits from being confirmed.
+        self.set_semi_sync_source(hangs).await?;
         if !hangs {
             self.make_read_only().await?;
         }
@@ -63,7 +65,8 @@ impl ActionContext<'_> {
     /// it would confirm their commits.
     async fn block_administrators(&mut self) -> Result<(), Failed> {
         self.kill_clients().await?;
-        if self.semi_sync_naming().is_none() {
+        let Some(naming) = self.semi_sync_naming() else { return Ok(()) };
+        if !self.query_ids("the query for semi-sync", &semi_sync::source_enabled(naming)).await?.contains(&1) {
             return Ok(());
         }
         self.release_commits_behind_read_only(true, READ_ONLY_WAIT).await
