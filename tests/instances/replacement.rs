@@ -30,11 +30,18 @@ fn broken_replicas_are_replaced_until_two_claims_are_retained() {
     cluster.wait_for_replacement(&corrupt);
     cluster.assert_retained(&corrupt, "StartFailed");
 
-    cluster.case("a replica that needs purged binary logs is not replaced while two claims are retained");
+    cluster
+        .case("a replica that needs purged binary logs leaves no claim, because it has nothing that the primary lacks");
     let behind = cluster.replicas().remove(0);
     purge_logs_needed_by(&cluster, &behind);
     cluster.problem(&behind, "ReplicationFailed");
-    assert!(cluster.reason("TooManyRetainedClaims").contains(&behind));
+    cluster.wait_for_replacement(&behind);
+    assert_eq!(cluster.retained().len(), 2);
+
+    cluster.case("another broken replica is not replaced while two claims are retained");
+    let third = cluster.replicas().remove(0);
+    until("the errant transaction", || cluster.try_sql(&third, write));
+    assert!(cluster.reason("TooManyRetainedClaims").contains(&third));
     let instances = cluster.instances();
     stays(|| {
         assert_eq!(cluster.instances(), instances);
@@ -43,8 +50,8 @@ fn broken_replicas_are_replaced_until_two_claims_are_retained() {
 
     cluster.case("it is replaced once a retained claim is deleted");
     cluster.kubectl(&["delete", "pvc", &corrupt]);
-    cluster.wait_for_replacement(&behind);
-    cluster.assert_retained(&behind, "ReplicationFailed");
+    cluster.wait_for_replacement(&third);
+    cluster.assert_retained(&third, "ErrantTransactions");
     cluster.assert_retained(&errant, "ErrantTransactions");
     assert_eq!(cluster.primary(), primary);
     cluster.assert_no_row_is_lost();

@@ -8,7 +8,6 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::sleep;
 
 use super::{
-    accounts::MANAGER,
     manager::Manager,
     sql::{self, SqlError},
 };
@@ -20,8 +19,6 @@ const UNLOGGED: &str = "ba70ba70-0000-0000-0000-000000000000";
 /// Number of GTIDs that are reserved after a reset, beyond the last one that was seen. Replicas have later ones, which the
 /// server must not use again.
 const RESERVED: u64 = 10_000_000;
-/// Prefix of the operator's account, which sets `sql_log_bin` to disable events on a replica.
-const OPERATOR: &str = "baton_operator_";
 
 /// Selects whether the server is a writable primary, its GTIDs, and the time and user of the last `SET sql_log_bin` in any
 /// session.
@@ -30,9 +27,16 @@ const STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uuid, @@glob
 const UNLOGGED_SESSIONS: &str = "SELECT COUNT(*) FROM performance_schema.variables_by_thread \
     WHERE VARIABLE_NAME = 'sql_log_bin' AND VARIABLE_VALUE = 'OFF' AND THREAD_ID IN \
     (SELECT THREAD_ID FROM performance_schema.threads WHERE CONNECTION_TYPE IS NOT NULL)";
-/// The kinds of statement that change data, definitions or accounts.
-const WRITES: &str =
-    "^statement/sql/(insert|replace|update|delete|load|truncate|create_|alter_[^i]|drop_|rename_|grant|revoke)";
+/// The kinds of statement that can change data, definitions or accounts.
+const WRITES: &str = "^statement/(com/Execute|sql/(insert|replace|update|delete|load|truncate|create_|alter_[^i]|drop_|\
+    rename_|grant|revoke|call_procedure|execute_sql|commit))";
+/// Selects the operator's users, which set `sql_log_bin` to enable and disable events.
+const OPERATORS: &str = "SELECT DISTINCT PROCESSLIST_USER FROM performance_schema.threads \
+    JOIN performance_schema.session_connect_attrs USING (PROCESSLIST_ID) \
+    WHERE ATTR_NAME = 'program_name' AND ATTR_VALUE IN ('baton/watch', 'baton/act', 'baton/events')";
+/// Selects the users who have connected and may set `sql_log_bin`, unless they need a role for it.
+const ABLE: &str = "SELECT USER FROM performance_schema.users WHERE USER IN (SELECT User FROM mysql.user \
+    WHERE Super_priv = 'Y' UNION SELECT USER FROM mysql.global_grants WHERE PRIV LIKE '%VARIABLES_ADMIN') LIMIT 20";
 
 /// What the last round has seen.
 #[derive(Debug, Default)]
@@ -42,7 +46,7 @@ struct Seen {
     set_at: Option<String>,
     /// The user who has set `sql_log_bin`, for as long as any session has it off.
     suspect: Option<String>,
-    /// Number of successful writes by the account of `kubectl baton sql`, and by each user who has been a suspect.
+    /// Number of successful writes by each user who could become a suspect, or has been one.
     writes: BTreeMap<String, String>,
 }
 
@@ -66,7 +70,9 @@ async fn round(manager: &Manager, seen: &mut Seen) -> Result<(), SqlError> {
         let message = "the binary logs and GTIDs were reset, so the replicas cannot follow; they must be cloned again";
         manager.notice("BinaryLogBypassed", message.to_owned());
     }
-    if seen.set_at.as_ref().is_some_and(|before| *before != set_at) && !set_by.starts_with(OPERATOR) {
+    if seen.set_at.as_ref().is_some_and(|before| *before != set_at)
+        && !manager.query(OPERATORS).await?.concat().contains(&set_by)
+    {
         seen.suspect = Some(set_by);
     }
     seen.suspect.take_if(|_| !primary);
@@ -81,8 +87,8 @@ async fn round(manager: &Manager, seen: &mut Seen) -> Result<(), SqlError> {
 /// logged write by the same user counts too.
 async fn check_writes(manager: &Manager, seen: &mut Seen, executed: &GtidSet) -> Result<(), SqlError> {
     let continues = seen.suspect.is_some() && manager.query(UNLOGGED_SESSIONS).await?.concat() != ["0"];
-    for user in [MANAGER].into_iter().chain(seen.suspect.as_deref()) {
-        seen.writes.entry(user.to_owned()).or_insert_with(|| "0".to_owned());
+    for user in manager.query(ABLE).await?.concat().into_iter().chain(seen.suspect.clone()) {
+        seen.writes.entry(user).or_insert_with(|| "0".to_owned());
     }
     for (user, before) in &mut seen.writes {
         let query = format!(

@@ -1,6 +1,6 @@
 //! Tests of what one instance does about its users' SQL, and of the options with paths.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use baton::{
     core::instances::{
@@ -116,6 +116,7 @@ async fn tables_and_variables_are_repaired(pod: &Pod) {
     repairs(pod, "the MEMORY table app.a b to InnoDB").await;
     pod.sql("INSERT INTO app.`a b` (d) VALUES (4); CREATE TABLE app.c (id INT NOT NULL) ENGINE = CSV").await;
     repairs(pod, "the CSV table app.c to InnoDB").await;
+    assert_eq!(pod.sql(r"SHOW TABLES FROM app LIKE '\_baton%'").await, "");
     assert_eq!(pod.sql("SELECT id, hidden FROM app.`a b` ORDER BY id").await, "1 8 2 8 4 7");
     assert_eq!(
         pod.sql("SELECT DISTINCT ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app' AND ENGINE <> ''")
@@ -143,7 +144,14 @@ async fn slow_log_is_copied_and_rotated(pod: &Pod) {
 
 async fn changes_without_the_binary_log_become_purged(pod: &Pod, series: Series) {
     assert_eq!(pod.sql("SELECT @@gtid_purged").await, "", "ordinary writes must not count");
-    pod.sql("SET sql_log_bin = 0; INSERT INTO app.c VALUES (1)").await;
+    pod.sql("CREATE PROCEDURE app.fill() INSERT INTO app.c VALUES (1)").await;
+    // The manager looks every 2 s.
+    let two_rounds = || tokio::time::sleep(Duration::from_secs(5));
+    two_rounds().await;
+    pod.sql("SET sql_log_bin = 0").await;
+    two_rounds().await;
+    assert_eq!(pod.sql("SELECT @@gtid_purged").await, "", "earlier writes of that user must not count");
+    pod.sql("SET sql_log_bin = 0; CALL app.fill()").await;
     pod.reports("the bypass", |report| report.notices.iter().any(|it| it.message.contains("root set sql_log_bin")))
         .await;
     let executed = pod.sql("SELECT @@gtid_executed").await;

@@ -14,7 +14,13 @@ const FULL_BYTES: u64 = 16 << 20;
 /// Returns the most specific fault of each instance that has one.
 pub(super) fn find(state: &State) -> BTreeMap<u32, Problem> {
     let fault = |instance: &Instance| {
-        let found = of_storage(instance).or_else(|| of_pod(instance)).or_else(|| of_server(instance))?;
+        // A running server with a rejected option or a failed repair must still be replaced when it breaks.
+        let is_minor = |it: &Problem| {
+            instance.is(Phase::Running) && matches!(it.cause, Cause::InvalidConfig | Cause::RepairFailed)
+        };
+        let serious = || of_pod(instance).filter(|problem| !is_minor(problem));
+        let found =
+            of_storage(instance).or_else(serious).or_else(|| of_server(instance)).or_else(|| of_pod(instance))?;
         // A stopped instance is expected to be unreachable, and its claim may wait for a pod.
         let expected = state.spec.stopped && found.cause != Cause::DataLost;
         let message = format!("{}: {}", state.name_of(instance), found.message);
