@@ -3,7 +3,7 @@
 use std::{future::Future, path::PathBuf, time::Duration};
 
 use futures::future::BoxFuture;
-use mysql_async::{Conn, OptsBuilder, Row, prelude::Queryable};
+use mysql_async::{Conn, DriverError, OptsBuilder, Row, prelude::Queryable};
 use tokio::{sync::Mutex, time::timeout};
 
 use super::image::OLDEST;
@@ -60,6 +60,10 @@ impl From<mysql_async::Error> for SqlError {
             mysql_async::Error::Server(error) => {
                 let message = format!("error {}: {}", error.code, error.message.trim_end_matches('.'));
                 Self { code: Some(error.code), message }
+            }
+            // For an unknown user, MySQL pretends that the account has a random plugin.
+            mysql_async::Error::Driver(DriverError::UnknownAuthPlugin { name }) => {
+                Self { code: Some(1045), message: format!("the account is unknown, or uses the plugin {name}") }
             }
             error => Self::other(error.to_string()),
         }
@@ -158,5 +162,16 @@ impl KeptSession {
         let result = work(&mut sql).await;
         *kept = Some(sql).filter(|_| !result.as_ref().is_err_and(|error| error.code.is_none()));
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decoy_plugin_of_an_unknown_user_is_a_denied_login() {
+        let error = mysql_async::Error::Driver(DriverError::UnknownAuthPlugin { name: "sha256_password".to_owned() });
+        assert_eq!(SqlError::from(error).code, Some(1045));
     }
 }
