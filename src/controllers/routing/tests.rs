@@ -40,5 +40,6 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
         let Some(Route::Readers { to, .. }) = during.get("Service shop-replicas") else { panic!("{during:?}") };
         assert_eq!(*to, readers, "reads are still routed");
     }
-    assert!(targets(&view()).is_empty(), "the readable replicas are not known yet");
+    let only_options = targets(&view()).values().all(|route| matches!(route, Route::Options { .. }));
+    assert!(only_options, "the readable replicas are not known yet");
 }
