@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::super::{
     context::{ActionContext, Failed, refused},
@@ -94,8 +94,8 @@ impl ActionContext<'_> {
         blocked
     }
 
-    /// Makes the server read-only although killed clients reconnect immediately. Connecting and the statement each get
-    /// at most `max_wait`.
+    /// Makes the server read-only although killed clients reconnect immediately. Connecting, the statement's start
+    /// and its end each get at most `max_wait`.
     ///
     /// `read_only` is set first, in a second session. While that statement waits for in-flight commits, no new write can
     /// start. A process list taken during the wait therefore includes every client with a pending commit. Those clients
@@ -103,26 +103,42 @@ impl ActionContext<'_> {
     async fn release_commits_behind_read_only(&mut self, semi_sync_on: bool, max_wait: Duration) -> Result<(), Failed> {
         let last = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
         let bound = || Instant::now().checked_add(max_wait).map_or(last, |bound| bound.min(last));
+        let bounded = max_wait < Duration::MAX;
         let budget_ms = remaining_ms(bound()).min(self.options.connect_ms);
         let second = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
-        // Without a second session, fence as far as one session can. Clients may then reconnect before the server is
-        // read-only.
-        let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
-        let (id, text) = (second.id(), promotion::read_only(self.version()));
-        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, bound()));
+        // If the server refuses a second session, fence as far as one session can. Clients may then reconnect before the
+        // server is read-only.
+        let mut second = match Box::pin(second).await {
+            Ok(second) => second,
+            Err(error) if error.kind == FailureKind::Silent && bounded => return Err(Failed::Writer(error)),
+            Err(_) => return Ok(()),
+        };
+        let (id, text, until) = (second.id(), promotion::read_only(self.version()), bound());
+        let late =
+            || Failed::Writer(SessionError::new(FailureKind::Silent, "the server did not become read-only in time"));
+        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, last));
         loop {
             let done = timeout(LOCK_CHECK, &mut set_read_only).await;
             let listed = self.kill_clients().await?;
             match done {
                 Ok(done) => return done.map_err(classify_read_only_error),
                 Err(_) if listed.iter().any(|row| waits_for_lock(row, id)) => break,
+                Err(_) if Instant::now() >= until => return Err(late()),
                 Err(_) => {}
             }
         }
-        if semi_sync_on {
-            self.set_semi_sync_source(false).await?;
+        if !semi_sync_on {
+            return set_read_only.await.map_err(classify_read_only_error);
         }
-        set_read_only.await.map_err(classify_read_only_error)
+        // That list was not one snapshot, so it may lack a client that began to write just before the wait.
+        self.kill_clients().await?;
+        self.set_semi_sync_source(false).await?;
+        if let Ok(done) = timeout_at(bound(), &mut set_read_only).await {
+            return done.map_err(classify_read_only_error);
+        }
+        // Abandoning the statement lets clients write again.
+        self.set_semi_sync_source(true).await?;
+        Err(late())
     }
 
     /// Makes the server read-only. The statement waits for in-flight commits.
