@@ -25,6 +25,15 @@ pub fn read_only(version: Version) -> String {
     format!("SET GLOBAL {name} = ON")
 }
 
+/// Builds the statements of [`read_only`] that let no write in between. `super_read_only` takes the global read lock twice,
+/// and administrators can commit in the gap, unless the session already holds that lock.
+pub(crate) fn read_only_at_once(version: Version) -> Vec<String> {
+    match version.has_super_read_only() {
+        true => vec!["FLUSH TABLES WITH READ LOCK".to_owned(), read_only(version), "UNLOCK TABLES".to_owned()],
+        false => vec![read_only(version)],
+    }
+}
+
 /// Lists write statements that have been running for more than a second. Setting `read_only` waits for them, and blocks
 /// all new writes while it waits. The threshold is 2 because `TIME` is the difference of two whole-second timestamps,
 /// so a value of 1 can mean a millisecond.
