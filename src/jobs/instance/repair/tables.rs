@@ -24,7 +24,8 @@ const ORIGINAL: &str = "_baton_memory_original";
 const INNODB: &str = "ENGINE = InnoDB, ROW_FORMAT = DEFAULT";
 
 const VOLATILE: &str = "SELECT /*+ MAX_EXECUTION_TIME(120000) */ TABLE_SCHEMA, TABLE_NAME, ENGINE \
-    FROM information_schema.TABLES WHERE ENGINE IN ('MEMORY', 'CSV') AND TABLE_TYPE = 'BASE TABLE' \
+    FROM information_schema.TABLES WHERE (ENGINE IN ('MEMORY', 'CSV') \
+    OR TABLE_NAME IN ('_baton_innodb_copy', '_baton_memory_original')) AND TABLE_TYPE = 'BASE TABLE' \
     AND TABLE_SCHEMA <> 'mysql' LIMIT 100";
 /// The session must accept whatever the table holds, and must not make clients queue behind its lock for long.
 const SESSION: &str = "SET SESSION lock_wait_timeout = 1, sql_require_primary_key = 0, information_schema_stats_expiry = 0, \
@@ -129,8 +130,9 @@ async fn replace_by_copy(sql: &mut Sql, table: &Table, before: &Definition) -> R
     let query =
         format!("SELECT IFNULL(AUTO_INCREMENT, 0) FROM information_schema.TABLES {}", table.filter("TABLE", "NAME"));
     let [next_id] = sql::first(sql.rows(&query).await?)?;
+    // While a MEMORY table is locked too, MySQL logs the rows in a way that replicas skip silently.
     sql.execute_unbounded(&format!(
-        "ALTER TABLE {copy} {INNODB}, AUTO_INCREMENT = {next_id}; \
+        "ALTER TABLE {name} {INNODB}; ALTER TABLE {copy} {INNODB}, AUTO_INCREMENT = {next_id}; \
          INSERT INTO {copy} ({columns}) SELECT {columns} FROM {name}; \
          RENAME TABLE {name} TO {original}, {copy} TO {name}; DROP TABLE {original}"
     ))
