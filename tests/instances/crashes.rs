@@ -15,6 +15,10 @@ fn crashes_in_a_commit_or_a_clone_lose_nothing() {
 fn primary_with_unconfirmed_transactions(cluster: &Cluster) {
     cluster.case("the primary crashes with unconfirmed transactions, which are exported before it is rebuilt");
     let (primary, instances, claims) = (cluster.primary(), cluster.instances(), cluster.uids("persistentvolumeclaims"));
+    // A replica that sends no ACKs could receive every waiting commit before it is locked out.
+    let acking = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
+        WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_clients'";
+    until("two semi-sync replicas", || ensure(cluster.sql(&primary, acking) == "2", "fewer are connected"));
     // With the replicas locked out, the writers' next commits reach only the primary's binary log.
     // Baton would repair the account itself, so the password is wrong on their side.
     let lock_out =

@@ -25,12 +25,13 @@ pub fn read_only(version: Version) -> String {
     format!("SET GLOBAL {name} = ON")
 }
 
-/// Builds the statements of [`read_only`] that let no write in between. `super_read_only` takes the global read lock twice,
-/// and administrators can commit in the gap, unless the session already holds that lock.
-pub(crate) fn read_only_at_once(version: Version) -> Vec<String> {
+/// Like [`read_only`], but lets no write in between. `super_read_only` takes the global read lock twice,
+/// and administrators can commit in the gap, unless the session already holds that lock. The server completes the batch even
+/// if the caller's deadline has passed.
+pub(crate) fn read_only_at_once(version: Version) -> String {
     match version.has_super_read_only() {
-        true => vec!["FLUSH TABLES WITH READ LOCK".to_owned(), read_only(version), "UNLOCK TABLES".to_owned()],
-        false => vec![read_only(version)],
+        true => format!("FLUSH TABLES WITH READ LOCK; {}; UNLOCK TABLES", read_only(version)),
+        false => read_only(version),
     }
 }
 

@@ -113,15 +113,10 @@ impl ActionContext<'_> {
             Err(error) if error.kind == FailureKind::Silent && bounded => return Err(Failed::Writer(error)),
             Err(_) => return Ok(()),
         };
-        let (id, texts, until) = (second.id(), promotion::read_only_at_once(self.version()), bound());
+        let (id, text, until) = (second.id(), promotion::read_only_at_once(self.version()), bound());
         let late =
             || Failed::Writer(SessionError::new(FailureKind::Silent, "the server did not become read-only in time"));
-        let mut set_read_only = Box::pin(async {
-            for text in &texts {
-                second.change("making the server read-only", text, last).await?;
-            }
-            Ok(())
-        });
+        let mut set_read_only = Box::pin(second.change("making the server read-only", &text, last));
         loop {
             let done = timeout(LOCK_CHECK, &mut set_read_only).await;
             let listed = self.kill_clients().await?;
