@@ -34,8 +34,13 @@ fn real_programs_work_through_an_update_and_a_failover() {
     let capture = cluster.shell("capture");
     let log = capture.folder.path().join("log");
     let _engine = capture.start(&format!("{JAVA} $SOURCES/Capture.java ."), &log);
-    let captured =
-        |item: &str| until(item, || ensure(fs::read_to_string(&log).unwrap().contains(item), "it is not captured"));
+    let captured = |item: &str| {
+        until(item, || {
+            let said = fs::read_to_string(&log).unwrap();
+            let errors = said.lines().filter(|line| line.contains("Exception") || line.contains("SEVERE"));
+            ensure(said.contains(item), format!("it is not captured: {:?}", Vec::from_iter(errors.rev().take(3))))
+        });
+    };
     let order = |item: &str| {
         until(item, || store.try_sql(&format!("INSERT INTO orders (item) VALUES ('{item}')")));
         captured(item);

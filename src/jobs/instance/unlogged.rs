@@ -30,10 +30,11 @@ const UNLOGGED_SESSIONS: &str = "SELECT COUNT(*) FROM performance_schema.variabl
 /// The kinds of statement that can change data, definitions or accounts.
 const WRITES: &str = "^statement/(com/Execute|sql/(insert|replace|update|delete|load|truncate|create_|alter_[^i]|drop_|\
     rename_|grant|revoke|call_procedure|execute_sql|commit))";
-/// Selects the operator's users, which set `sql_log_bin` to enable and disable events.
+/// Selects the operator's users, which set `sql_log_bin` to enable and disable events. Every session of Baton sets this
+/// variable.
 const OPERATORS: &str = "SELECT DISTINCT PROCESSLIST_USER FROM performance_schema.threads \
-    JOIN performance_schema.session_connect_attrs USING (PROCESSLIST_ID) \
-    WHERE ATTR_NAME = 'program_name' AND ATTR_VALUE IN ('baton/watch', 'baton/act', 'baton/events')";
+    JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
+    WHERE VARIABLE_NAME = 'baton_mark' AND PROCESSLIST_USER <> 'baton_manager'";
 /// Selects the users who have connected and may set `sql_log_bin`, unless they need a role for it.
 const ABLE: &str = "SELECT USER FROM performance_schema.users WHERE USER IN (SELECT User FROM mysql.user \
     WHERE Super_priv = 'Y' UNION SELECT USER FROM mysql.global_grants WHERE PRIV LIKE '%VARIABLES_ADMIN') LIMIT 20";
