@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    state::{Errant, Instance, State},
+    state::{Errant, Instance, Membership, State},
 };
 
 /// Free space below which a volume counts as full, in bytes.
@@ -80,6 +80,9 @@ fn of_server(instance: &Instance) -> Option<Problem> {
             Some(Problem::new(Cause::Unreachable, "mysqld does not respond to the operator; see status.servers"))
         }
         (None, Some(error)) => Some(Problem::new(Cause::ReplicationFailed, error)),
+        (None, None) if instance.record.membership == Membership::Leaving && server.responds && !server.primary && !server.redundant => {
+            Some(Problem::new(Cause::Unreachable, "its transactions could not be compared with the primary's"))
+        }
         (None, None) => None,
     }
 }

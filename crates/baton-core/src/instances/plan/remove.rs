@@ -3,6 +3,7 @@
 use super::{Plan, Step, rollout};
 use crate::instances::{
     cause::{Cause, Problem},
+    protocol::Phase,
     state::{Errant, Instance, Membership, State},
 };
 
@@ -12,6 +13,8 @@ const RETAINED_MAX: usize = 2;
 const CONFIRM_MS: u64 = 30_000;
 /// The same for a replica that lacks purged transactions. No failover is possible meanwhile.
 const STALE_MS: u64 = 5000;
+/// Time for comparing a running server with the primary before its claim is retained, in milliseconds.
+const COMPARE_MS: u64 = 15_000;
 
 /// Starts to remove one broken replica. The next plan adds its replacement.
 pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
@@ -64,7 +67,7 @@ pub(super) fn finish(state: &State, plan: &mut Plan) {
         if instance.is_primary() {
             // A failover promoted the instance before the engine learned that it was leaving.
             plan.set_membership(instance, Membership::Member);
-        } else if !instance.had_data() || is_released(state, instance) {
+        } else if !instance.had_data() || is_released(state, instance) && !awaits_comparison(instance, plan) {
             // A claim without a record is found again as an instance, so the record stays until the claim is deleted.
             // `revision::accept` recognizes a claim that failed to be retained.
             let disposal = instance.claim.as_ref().filter(|it| !it.deleting).map(|_| dispose_of_claim(instance, plan));
@@ -86,6 +89,11 @@ fn is_released(state: &State, instance: &Instance) -> bool {
     let server = instance.server.as_ref();
     let released = server.is_none_or(|server| !server.responds || !server.promotable && !server.listed);
     state.is_writable() && released && state.can_spare(instance) && !instance.is_exempt()
+}
+
+/// Checks whether the next probes may show that the claim can be deleted. An old primary has not been compared yet.
+fn awaits_comparison(instance: &Instance, plan: &Plan) -> bool {
+    instance.is(Phase::Running) && plan.has_fault(instance, Cause::Unreachable) && plan.fault_age_ms(instance) < Some(COMPARE_MS)
 }
 
 fn is_redundant(instance: &Instance) -> bool {

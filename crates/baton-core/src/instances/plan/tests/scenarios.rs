@@ -450,3 +450,21 @@ fn adopted_server_is_cloned_and_instances_stop_only_while_it_is_the_primary() {
         assert_eq!((world.pods.len(), world.disks.len(), world.disruptions()), (1, 4, (0, 2)));
     });
 }
+
+#[test]
+fn claim_of_a_leaving_instance_waits_for_its_comparison_with_the_primary() {
+    let mut world = World::new(3, NEW, 1);
+    world.settle();
+    let (mut state, number) = (world.state(), world.replica());
+    let index = state.instances.iter().position(|instance| instance.number == number).unwrap();
+    state.instances[index].record.membership = Membership::Leaving;
+    let mut disposal = |redundant, fault_age_ms| {
+        let instance = &mut state.instances[index];
+        let server = instance.server.as_mut().unwrap();
+        (server.promotable, server.listed, server.redundant) = (false, false, redundant);
+        instance.last_fault = Some((Cause::Unreachable, fault_age_ms));
+        plan(&state).steps.into_iter().find(|step| matches!(step, Step::DeleteClaim(_) | Step::RetainClaim(..)))
+    };
+    assert_eq!((disposal(false, 1000), disposal(true, 1000)), (None, Some(Step::DeleteClaim(number))));
+    assert!(matches!(disposal(false, 20_000), Some(Step::RetainClaim(..))));
+}
