@@ -119,6 +119,30 @@ spec:
                 default: false
                 description: "If true, retention never deletes this backup. Default: false."
                 type: boolean
+              testOnly:
+                description: |-
+                  If set, Baton makes no backup, and tests the restore of this moment. {} means the end of the archive. A backup is
+                  also compared with the one before it and the archive.
+                properties:
+                  backup:
+                    description: ID of a backup, or the name that its MysqlBackup had.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  beforeGtid:
+                    description: GTID of the first transaction to leave out, as UUID:NUMBER.
+                    maxLength: 100
+                    minLength: 38
+                    type: string
+                  time:
+                    description: Time in RFC 3339 format, for example 2027-01-05T09:30:00Z.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: at most one of time, beforeGtid and backup can be set
+                  rule: "[has(self.time), has(self.beforeGtid), has(self.backup)].filter(x, x).size() <= 1"
               timeout:
                 default: 24h
                 description: "Time after which the backup fails if it is still running. Default: 24h."
@@ -138,7 +162,7 @@ spec:
                 default: Start
                 description: |-
                   Start (default): a server must start from the copy, and the uploaded objects are read back. Restore: Baton also
-                  downloads the backup, runs CHECK TABLE on every table and replays the archive.
+                  downloads the backup, runs CHECK TABLE on every table, and compares it with the backup before and the archive.
                 enum:
                 - Start
                 - Restore
@@ -246,7 +270,7 @@ spec:
                 format: date-time
                 type: string
               test:
-                description: Result of the restore test, with spec.verify Restore.
+                description: Result of the restore test, with spec.verify Restore or spec.testOnly.
                 properties:
                   message:
                     description: Extent of the test, or the reason why it failed.
@@ -266,6 +290,9 @@ spec:
                 - result
                 - time
                 type: object
+              testOnly:
+                description: True if this object only tests a restore, and makes no backup.
+                type: boolean
             type: object
         required:
         - spec
@@ -559,6 +586,12 @@ spec:
                             self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
                             duration('1s') && duration(self) <= duration('10m')
                     type: object
+                  autoRestore:
+                    description: |-
+                      If true, a new cluster restores the newest state of the last cluster with its namespace and name from this
+                      repository, and starts empty only if the repository shows that there was none. spec.restore takes precedence.
+                      Default: false.
+                    type: boolean
                   azure:
                     description: Container on Azure Blob Storage.
                     properties:
@@ -582,6 +615,16 @@ spec:
                             must be the name of the container, in lower case, such as backups; put a path
                             into prefix
                           rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
+                      endpoint:
+                        description: |-
+                          URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                          account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                        maxLength: 300
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the URL of the service, starting with https:// or http://
+                          rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
@@ -593,7 +636,7 @@ spec:
                             mysql/shop
                           rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
-                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token, and optionally ca.crt. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -641,6 +684,16 @@ spec:
                             must be the name of a bucket in lower case, such as backups or gs://backups;
                             put a path into prefix
                           rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
+                      endpoint:
+                        description: |-
+                          URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                          account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                        maxLength: 300
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the URL of the service, starting with https:// or http://
+                          rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
@@ -652,7 +705,7 @@ spec:
                             mysql/shop
                           rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
-                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        description: "Name of a Secret in this namespace with the key service-account.json, and optionally ca.crt. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -682,8 +735,19 @@ spec:
                       a quantity such as 20Gi, 20G, 512Mi, 0.5 or 500m, without a B or a
                       space^|^[0-9]{0,20}\.?[0-9]{1,24}([eE][-+]?[0-9]{1,3})?$|^[0-9]{1,19}(\.[0-9]{1,9})?(m|k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                     x-kubernetes-int-or-string: true
+                  proxyUrl:
+                    description: "URL of an HTTP proxy for the requests to the bucket, for example `http://proxy:3128`. Default: none."
+                    maxLength: 300
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a URL that starts with https:// or http:// and has no path, such as
+                        https://minio:9000
+                      rule: >-
+                        self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                   resources:
-                    description: "CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory."
+                    description: "CPU and memory of a backup Job, which runs mysqld. The memory sets the buffer pool of a restore test. Default: requests of 100m CPU and 512Mi of memory."
                     properties:
                       limits:
                         additionalProperties:
@@ -716,6 +780,18 @@ spec:
                         maxProperties: 16
                         type: object
                     type: object
+                  restoreTimeLimit:
+                    description: |-
+                      Longest acceptable time for restoring the latest state, for example 4h. The alert BatonRestoreTooSlow fires when
+                      status.backup.expectedRestoreTime is longer. Default: no limit.
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   retention:
                     default:
                       minBackups: 2
@@ -2304,6 +2380,16 @@ spec:
                             must be the name of the container, in lower case, such as backups; put a path
                             into prefix
                           rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
+                      endpoint:
+                        description: |-
+                          URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                          account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                        maxLength: 300
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the URL of the service, starting with https:// or http://
+                          rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
                       prefix:
                         description: "Prefix of the blob names, for example mysql/shop. Default: none."
                         maxLength: 512
@@ -2315,7 +2401,7 @@ spec:
                             mysql/shop
                           rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
-                        description: "Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity."
+                        description: "Name of a Secret in this namespace with the key account-key or sas-token, and optionally ca.crt. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -2363,6 +2449,16 @@ spec:
                             must be the name of a bucket in lower case, such as backups or gs://backups;
                             put a path into prefix
                           rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
+                      endpoint:
+                        description: |-
+                          URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                          account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                        maxLength: 300
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the URL of the service, starting with https:// or http://
+                          rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
                       prefix:
                         description: "Prefix of the object names, for example mysql/shop. Default: none."
                         maxLength: 512
@@ -2374,7 +2470,7 @@ spec:
                             mysql/shop
                           rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
                       secretName:
-                        description: "Name of a Secret in this namespace with the key service-account.json. Default: workload identity."
+                        description: "Name of a Secret in this namespace with the key service-account.json, and optionally ca.crt. Default: workload identity."
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -2400,6 +2496,17 @@ spec:
                         must consist of lower-case letters, digits, dashes and dots, with a letter or
                         digit at each end
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  proxyUrl:
+                    description: "URL of an HTTP proxy for the requests to the bucket, for example `http://proxy:3128`. Default: none."
+                    maxLength: 300
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a URL that starts with https:// or http:// and has no path, such as
+                        https://minio:9000
+                      rule: >-
+                        self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
                   s3:
                     description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
                     properties:
@@ -2474,6 +2581,13 @@ spec:
                         must consist of lower-case letters, digits, dashes and dots, with a letter or
                         digit at each end
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  skipGtids:
+                    description: |-
+                      GTID set of archived transactions to leave out, for example one that cannot be replayed. They count as executed.
+                      Later transactions that depend on them fail. Default: none.
+                    maxLength: 4096
+                    minLength: 38
+                    type: string
                   to:
                     description: "The moment to restore. Default: the end of the archive."
                     properties:
@@ -2484,8 +2598,8 @@ spec:
                         type: string
                       beforeGtid:
                         description: |-
-                          GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop prints that of a DROP or
-                          TRUNCATE.
+                          GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop and find-changes print
+                          those.
                         maxLength: 100
                         pattern: ^[0-9a-fA-F-]{36}(:[a-zA-Z_][a-zA-Z0-9_]{0,31})?:[1-9][0-9]{0,18}$
                         type: string
@@ -3028,6 +3142,8 @@ spec:
                 restore cannot be added to an existing cluster; create a new MysqlCluster with
                 another name
               rule: "!has(self.restore) || has(oldSelf.restore)"
+            - message: backup.autoRestore requires instances
+              rule: "!has(self.backup) || !has(self.backup.autoRestore) || !self.backup.autoRestore || has(self.instances)"
             - message: discovery.addresses Resolve is not supported yet; list the servers by IP address
               rule: self.discovery.addresses != 'Resolve'
             - message: "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"
@@ -3095,6 +3211,18 @@ spec:
                       - time
                       type: object
                     type: array
+                  expectedRestoreTime:
+                    description: |-
+                      Expected time for restoring the latest state to one running instance, rounded up, from the rates that backups have
+                      measured.
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   history:
                     description: >-
                       Name of this cluster's directory in the repository, and the value for
@@ -3142,8 +3270,8 @@ spec:
                     type: array
                   voidGtids:
                     description: |-
-                      GTIDs that were archived and then lost in a failover, which is possible without semi-sync. Restores leave them
-                      out.
+                      GTIDs that were archived and then lost, in a failover without semi-sync or by a reset. Restores of later times
+                      leave them out.
                     type: string
                 required:
                 - history
@@ -3587,7 +3715,9 @@ spec:
                     description: Description of the outcome.
                     type: string
                   phase:
-                    description: "Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those."
+                    description: |-
+                      Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those, or
+                      backup.autoRestore found no backup.
                     enum:
                     - Succeeded
                     - Skipped

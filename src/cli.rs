@@ -10,6 +10,7 @@ mod job;
 mod plugin;
 mod replay;
 mod repository;
+mod time;
 mod traces;
 
 use std::{

@@ -13,7 +13,7 @@ smoke='binary(=instances) & test(/^smoke::/)'
 busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
 # fidelity, the faults of backups, Argo CD and krew.
-matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures|backup::(faults|format|times))::/) | binary(=operator) & test(/^krew::|argo_cd/)'
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures|backup::(faults|format|long_history|proof|random|recovery|stores|times|truth))::/) | binary(=operator) & test(/^krew::|argo_cd/)'
 
 # nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
 nextest() {
@@ -148,12 +148,15 @@ stage_benchmark() {
 stage_benchmark_backups() {
   [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
   dev/s3/build.sh >/dev/null
+  dev/applications/fetch.sh >/dev/null
   BATON_BINARY="${BATON_BINARY:-$PWD/target/release/baton}" nextest 'binary(=mysql) & test(/^backup::benchmark::/)' --run-ignored all --no-capture
 }
 
 stage_matrix() {
   dev/packages/build.sh >/dev/null
-  for name in age argocd redis-server flux; do dev/conda/fetch.sh "$name" >/dev/null; done
+  for name in age argocd redis-server flux weed; do dev/conda/fetch.sh "$name" >/dev/null; done
+  dev/azurite/fetch.sh >/dev/null
+  dev/gcs/build.sh >/dev/null
   kubernetes matrix 1.34 --control-plane
   dev/kubernetes/enter.sh dev/flux.sh
   use_memory

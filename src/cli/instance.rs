@@ -10,9 +10,12 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
+use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 
 use super::fail;
 use crate::{
+    backup::plan::Target,
     core::instances::{
         protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
         settings::Config,
@@ -48,7 +51,7 @@ pub(super) enum Instance {
 #[derive(Debug, Args)]
 struct Common {
     /// MySQL options, as a JSON object of strings.
-    #[arg(long, env = "BATON_MYSQL_CONFIG", default_value = "{}", value_parser = parse_config, hide_env_values = true)]
+    #[arg(long, env = "BATON_MYSQL_CONFIG", default_value = "{}", value_parser = parse_json::<Config>, hide_env_values = true)]
     mysql_config: Config,
     /// Path of mysqld. Default: search PATH, /usr/sbin and /usr/local/mysql/bin.
     #[arg(long, env = "BATON_MYSQLD")]
@@ -123,9 +126,15 @@ pub(super) struct Backup {
     /// Name of this container's image, for the manifest.
     #[arg(long, default_value = "")]
     image: String,
-    /// Also restore the backup, check its tables and replay the archive.
+    /// Also restore the backup, check its tables, and compare it with the backup before and the archive.
     #[arg(long)]
     test: bool,
+    /// Make no backup, and test the restore of this target, as JSON.
+    #[arg(long, value_parser = parse_json::<Target>)]
+    test_only: Option<Target>,
+    /// Time at which a test gives up.
+    #[arg(long)]
+    deadline: Option<Timestamp>,
     /// Exempt the backup from retention.
     #[arg(long)]
     keep: bool,
@@ -176,7 +185,7 @@ impl Common {
     }
 }
 
-fn parse_config(text: &str) -> Result<Config, serde_json::Error> {
+fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
     serde_json::from_str(text)
 }
 
@@ -210,8 +219,8 @@ fn manage(args: Run) -> io::Result<()> {
 
 fn back_up(args: Backup) -> io::Result<()> {
     args.control.start_logging()?;
-    let Backup { name, image, test, keep, rate_mib, .. } = args;
-    let order = Order { name, image, test, keep, rate_mib };
+    let Backup { name, image, test, keep, rate_mib, test_only, deadline, .. } = args;
+    let order = Order { name, image, test, keep, rate_mib, test_only, deadline };
     let mut result = block_on(Box::pin(backup::run(args.common.settings(args.control)?, &order)))??;
     // Escaping can double the length of each message.
     for message in

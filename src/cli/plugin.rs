@@ -105,9 +105,12 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::PortForward { cluster, local_port } => port_forward::run(session, target, &cluster, local_port).await,
         Command::Backup(args) => backup::run(session, &args.into()).await,
         Command::Restore(args) => restore::run(session, &args.into()).await,
-        Command::FindDrop(args) => Err(exec(
-            backup::find_drop(&session.access, target, &args.cluster, (args.name.as_deref(), args.limit)).await?,
-        )),
+        Command::TestRestore(args) => backup::run(session, &args.into()).await,
+        Command::FindDrop { cluster, search } => Err(in_archiver(session, target, &cluster, search.arguments()).await),
+        Command::FindChanges { cluster, search } => {
+            Err(in_archiver(session, target, &cluster, search.arguments()).await)
+        }
+        Command::Repository { cluster, arguments } => Err(in_archiver(session, target, &cluster, arguments).await),
         Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
         Command::Restart(args) => {
             let wait = (!args.no_wait).then(|| args.rollout.timeout());
@@ -123,6 +126,11 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Report(args) => report::run(session, &args.into()).await,
         Command::Completion { .. } => Ok(CommandOutcome::Done),
     }
+}
+
+/// Runs `baton repository` in the archiver's pod, and returns only if that fails.
+async fn in_archiver(session: &Session, target: &Target, cluster: &str, arguments: Vec<String>) -> PluginError {
+    backup::repository_command(&session.access, target, cluster, arguments).await.map_or_else(|error| error, exec)
 }
 
 /// Replaces this process with kubectl, and returns only if that fails.

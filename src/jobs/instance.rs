@@ -10,11 +10,14 @@
 
 mod accounts;
 mod api;
+mod assemble;
 pub(crate) mod backup;
 mod certificates;
 mod clone;
 mod configure;
 mod donor;
+mod engines;
+mod events;
 mod export;
 pub(super) mod files;
 mod image;

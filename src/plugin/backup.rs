@@ -1,8 +1,14 @@
-//! `kubectl baton backup`, which makes a backup and prints its progress, and `kubectl baton find-drop`.
+//! `kubectl baton backup`, which makes a backup or tests a restore and prints the progress, and the commands that read
+//! the repository.
 
 use std::process::Command;
 
-use kube::{ResourceExt, api::PostParams};
+use kube::{
+    Api, ResourceExt,
+    api::PostParams,
+    core::{ApiResource, DynamicObject},
+};
+use serde_json::json;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Target, Wait,
@@ -13,7 +19,10 @@ use super::{
 use crate::api::{
     MysqlBackup, MysqlBackupSpec, MysqlCluster,
     mysql_backup::{BackupPhase, TestResult, Verify, timeout},
-    mysql_cluster::{Backup, backup::archiver_name},
+    mysql_cluster::{
+        Backup,
+        backup::{RestoreTarget, archiver_name},
+    },
 };
 
 /// Arguments of `backup`.
@@ -25,6 +34,8 @@ pub(crate) struct BackupArgs {
     pub test: bool,
     /// Whether retention must keep the backup.
     pub keep: bool,
+    /// The moment whose restore is tested in place of making a backup.
+    pub test_only: Option<RestoreTarget>,
     /// Whether and how long to print the progress.
     pub wait: Wait,
     /// Output format.
@@ -42,13 +53,18 @@ pub(crate) async fn run(session: &mut Session, args: &BackupArgs) -> Result<Comm
     repository(&session.access.get(&args.cluster).await?)?;
     let verify = if args.test { Verify::Restore } else { Verify::Start };
     let spec = MysqlBackupSpec { cluster_name: args.cluster.clone(), verify, keep: args.keep, timeout: timeout() };
-    let mut object = MysqlBackup::new("", spec);
-    (object.metadata.name, object.metadata.generate_name) = (None, Some(format!("{}-backup-", args.cluster)));
+    let (kind, mut data) = (ApiResource::erase::<MysqlBackup>(&()), json!({ "spec": spec }));
+    args.test_only.iter().for_each(|to| data["spec"]["testOnly"] = json!(to));
+    let (mut object, what) =
+        (DynamicObject::new("", &kind).data(data), if args.test_only.is_some() { "test" } else { "backup" });
+    (object.metadata.name, object.metadata.generate_name) = (None, Some(format!("{}-{what}-", args.cluster)));
     let (access, now) = (session.access.clone(), session.terminal.now);
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let created = api_call("create the MysqlBackup", access.api::<MysqlBackup>().create(&params, &object)).await?;
+    let api: Api<DynamicObject> = Api::namespaced_with(access.client.clone(), &access.namespace, &kind);
+    let created = api_call("create the MysqlBackup", api.create(&params, &object)).await?;
+    let created: MysqlBackup = created.try_parse().map_err(|error| PluginError::Format(error.to_string()))?;
     let name = created.name_any();
-    let hint = format!("the backup continues; check it with `kubectl -n {} get mysqlbackup {name}`", access.namespace);
+    let hint = format!("the {what} continues; check it with `kubectl -n {} get mysqlbackup {name}`", access.namespace);
     let poll = || async { Ok(progress(&access.get(&name).await?, now())) };
     follow_created(session, &created, (args.wait, args.output), &hint, poll).await
 }
@@ -70,16 +86,16 @@ fn progress(backup: &MysqlBackup, now: jiff::Timestamp) -> Progress {
     Progress { lines, ended }
 }
 
-/// Builds the command that searches the archive in the archiver's pod, which can reach the repository and has its key.
-pub(crate) async fn find_drop(
+/// Builds the command that runs `baton repository` in the archiver's pod, which can reach the repository and has its key.
+pub(crate) async fn repository_command(
     access: &Access,
     target: &Target,
     cluster: &str,
-    (name, limit): (Option<&str>, usize),
+    arguments: Vec<String>,
 ) -> Result<Command, PluginError> {
     repository(&access.get(cluster).await?)?;
     let mut kubectl = sql::exec(access, target);
     kubectl.arg(format!("deployment/{}", archiver_name(cluster))).args(["-c", "archiver", "--", "/usr/bin/baton"]);
-    kubectl.args(["repository", "find-drop", &format!("--limit={limit}"), "--"]).args(name);
+    kubectl.arg("repository").args(arguments);
     Ok(kubectl)
 }

@@ -18,7 +18,7 @@ use crate::{
         mysql_cluster::{
             Restore,
             backup::{
-                RestoreTarget,
+                ARCHIVING, RestoreTarget,
                 status::{RestorePhase, TimeRange},
             },
         },
@@ -36,6 +36,10 @@ pub(crate) struct RestoreArgs {
     pub name: String,
     /// The moment to restore. `None` means the latest state.
     pub to: Option<RestoreTarget>,
+    /// The transactions to leave out.
+    pub skip_gtids: Option<String>,
+    /// Whether to restore what the status does not offer.
+    pub inexact: bool,
     /// Number of instances. `None` means that of the source.
     pub count: Option<u32>,
     /// Size of each volume. `None` means that of the source.
@@ -53,7 +57,7 @@ pub(crate) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<Com
         api_call("read the resource", get_with_spec(session.access.api::<MysqlCluster>(), &args.source)).await?;
     let stored = stored.map(|(_, spec)| spec).unwrap_or_default();
     let manifest = manifest(&source, &stored, args)?;
-    if let Some(refusal) = refusal(&source, args, session.now()) {
+    if let Some(refusal) = refusal(&source, args, session.now()).filter(|_| !args.inexact) {
         session.note(&refusal)?;
         return Ok(CommandOutcome::Refused);
     }
@@ -101,6 +105,10 @@ fn manifest(source: &MysqlCluster, stored: &Value, args: &RestoreArgs) -> Result
     }
     let restore = Restore { repository: spec.repository.clone(), history: Some(history), to: args.to.clone() };
     let mut new = json!({ "instances": instances, "restore": restore });
+    args.skip_gtids.iter().for_each(|gtids| new["restore"]["skipGtids"] = json!(gtids));
+    for store in ["gcs", "azure"].into_iter().filter(|store| stored["backup"][store].is_object()) {
+        new["restore"][store] = stored["backup"][store].clone();
+    }
     if source.spec.has_only_instances() {
         new["detection"] = json!({ "tier": source.spec.detection.tier });
     }
@@ -111,8 +119,14 @@ fn manifest(source: &MysqlCluster, stored: &Value, args: &RestoreArgs) -> Result
     Ok(json!({ "apiVersion": api_version, "kind": "MysqlCluster", "metadata": { "name": args.name }, "spec": new }))
 }
 
-/// Says why a time cannot be restored. The restore checks this too, but only after its pods have started.
+/// Says why the target would not give the exact data.
 fn refusal(source: &MysqlCluster, args: &RestoreArgs, now: Timestamp) -> Option<String> {
+    let archiving = source.status.as_ref()?.conditions.iter().find(|it| it.type_ == ARCHIVING && it.status == "False");
+    if let Some(condition) =
+        archiving.filter(|it| args.to.is_none() && ["Incomplete", "Gap"].contains(&it.reason.as_str()))
+    {
+        return Some(format!("{}; --inexact restores what the repository has", condition.message));
+    }
     let (time, status): (Timestamp, _) = (args.to.as_ref()?.time.as_ref()?.parse().ok()?, backups::status(source)?);
     let covers = |range: &TimeRange| (range.from.0..=range.until.as_ref().map_or(now, |until| until.0)).contains(&time);
     (!status.recoverable.iter().any(covers))
@@ -136,7 +150,17 @@ mod tests {
         let (mut session, screen) = session(&api);
         let to = Some(RestoreTarget { time: Some(time.to_owned()), ..RestoreTarget::default() });
         let (source, name, wait) = ("shop".to_owned(), "copy".to_owned(), Wait { wait: false, timeout: None });
-        let args = RestoreArgs { source, name, to, count: Some(1), size: None, dry_run: true, wait };
+        let args = RestoreArgs {
+            source,
+            name,
+            to,
+            skip_gtids: None,
+            inexact: false,
+            count: Some(1),
+            size: None,
+            dry_run: true,
+            wait,
+        };
         (run(&mut session, &args).await.unwrap(), screen.text())
     }
 

@@ -89,10 +89,8 @@ impl Storage {
 }
 
 fn certify(ip: Ipv4Addr, key: &str, certificate: &str) -> io::Result<()> {
-    let request = format!(
-        "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=storage -addext subjectAltName=IP:{ip} \
-         -addext basicConstraints=critical,CA:FALSE"
-    );
+    // This is how people make one: it is marked as a CA, and has no subjectAltName.
+    let request = format!("req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN={ip}");
     let files = ["-keyout", key, "-out", certificate];
     run("openssl", &request.split_whitespace().chain(files).collect::<Vec<_>>()).map(drop)
 }

@@ -1,12 +1,15 @@
 //! Backups and restores on real pods, with a real S3 service.
 
-use std::net::Ipv4Addr;
+use std::{fs, net::Ipv4Addr};
 
-use baton::testing::storage::{KEY, KEY_ID, Storage};
+use baton::testing::{
+    folder::Folder,
+    storage::{KEY, KEY_ID, Storage},
+};
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    API_VERSION, Cluster, OPERATOR_NAMESPACE,
+    API_VERSION, Cluster, MYSQL_9_7, OPERATOR_NAMESPACE,
     commands::{RUNTIME, attempt, path, run},
     condition, ensure, holds, items, small_spec, text, until,
 };
@@ -21,7 +24,7 @@ fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
 
 /// Creates the Secrets of the repository, and returns its part of a spec.
 fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Value {
-    let identity = std::fs::read_to_string(path("crates/baton-backup/tests/format-1/key.txt")).unwrap();
+    let identity = fs::read_to_string(path("crates/baton-backup/tests/format-1/key.txt")).unwrap();
     let s3 =
         json!({ "access-key-id": KEY_ID, "secret-access-key": secret_key, "ca.crt": storage.certificate().unwrap() });
     for (name, data) in [("s3", s3), ("backup-key", json!({ "identity": identity }))] {
@@ -120,7 +123,7 @@ fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
     cluster.assert_no_row_is_lost();
     cluster.start_writers();
     cluster.wait("a history of its own", is_protected);
-    assert_eq!(std::fs::read_dir(storage.bucket("backups").unwrap().join("shop")).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(storage.bucket("backups").unwrap().join("shop")).unwrap().count(), 2);
 }
 
 fn schedules_a_restore_test(cluster: &Cluster) {
@@ -139,7 +142,9 @@ fn schedules_a_restore_test(cluster: &Cluster) {
     until("the scheduled backup", || ensure(cluster.list("mysqlbackups").len() == 2, "it does not exist"));
     cluster.kubectl(&["patch", "mysqlbackupschedule", "often", "--type=merge", r#"--patch={"spec":{"suspend":true}}"#]);
     let tested = cluster.wait("the restore test", |it| it["status"]["backup"]["lastTest"].is_object());
-    assert_eq!(tested["status"]["backup"]["lastTest"]["result"], "Passed", "{}", tested["status"]["backup"]);
+    let status = &tested["status"]["backup"];
+    assert!(text(&status["lastTest"]["message"]).ends_with("give the same data"), "{status}");
+    assert!(status["lastTest"]["result"] == "Passed" && status["expectedRestoreTime"].is_string(), "{status}");
     println!("{}", cluster.kubectl(&["get", "mysqlbackups,mysqlbackupschedules"]));
 }
 
@@ -152,8 +157,7 @@ fn existing_servers_are_backed_up_to_a_volume_and_restored_by_the_plugin() {
     let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
     cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
     let retention = json!({ "window": "0s", "minBackups": 1 });
-    let backup =
-        json!({ "volume": { "claimName": "backups" }, "image": crate::fixture::MYSQL_9_7, "retention": retention });
+    let backup = json!({ "volume": { "claimName": "backups" }, "image": MYSQL_9_7, "retention": retention });
     cluster.patch(&json!({ "backup": backup }));
     let first = cluster.wait("the first backup", |it| holds(it, "BackedUp"))["status"]["backup"]["backups"].take();
 
@@ -177,4 +181,84 @@ fn existing_servers_are_backed_up_to_a_volume_and_restored_by_the_plugin() {
     cluster.patch(&json!({ "backup": null }));
     cluster.wait("no backup status", |it| it["status"]["backup"].is_null());
     assert!(cluster.try_kubectl(&["get", "deployment", "shop-archiver"]).is_err());
+}
+
+/// Applies the manifests that a team has in Git.
+fn apply_from_git(storage: &Storage, secret_key: &str) -> Cluster {
+    let cluster = Cluster::namespace("git");
+    let mut spec = small_spec(&json!({ "image": MYSQL_9_7 }));
+    spec["backup"] = repository(&cluster, storage, secret_key);
+    (spec["backup"]["autoRestore"], spec["backup"]["archive"]) = (json!(true), json!({ "interval": "20s" }));
+    cluster.create(&spec);
+    let grants = json!([{ "database": "app", "privileges": ["ALL"] }]);
+    cluster.apply_resource("MysqlUser", "store", &json!({ "clusterName": "shop", "grants": grants }));
+    cluster
+}
+
+#[test]
+fn manifests_from_git_create_the_cluster_and_bring_it_back() {
+    let storage = RUNTIME.block_on(Storage::start_at(NODE)).unwrap();
+    storage.bucket("backups").unwrap();
+    let cluster = apply_from_git(&storage, "wrong");
+    cluster.case("a bucket that cannot be read does not count as empty");
+    assert!(cluster.reason("RestoreFailed").contains("SignatureDoesNotMatch"));
+    repository(&cluster, &storage, KEY);
+    cluster.settle();
+    assert_eq!(cluster.status()["restore"]["phase"], "Skipped");
+    cluster.wait_for_user("store");
+    let schema = "CREATE DATABASE IF NOT EXISTS app; CREATE TABLE app.orders (id INT PRIMARY KEY, price INT); \
+        INSERT INTO app.orders VALUES (1, 10), (2, 20); CREATE EVENT app.daily ON SCHEDULE EVERY 1 DAY DO DO 1";
+    cluster.sql(&cluster.primary(), schema);
+    cluster.wait("the first backup", |it| holds(it, "BackedUp") && holds(it, "Archiving"));
+    copies_a_table_back(&cluster);
+
+    cluster.case("a stop waits for the archive");
+    cluster.change(&json!({ "stopped": true }));
+    cluster.wait("the last upload", |it| {
+        text(&condition(it, "Archiving")["message"]).ends_with("has all its transactions")
+    });
+    cluster.change(&json!({ "stopped": false }));
+    cluster.settle();
+    cluster.wait("the same range", |it| {
+        holds(it, "Archiving") && items(&it["status"]["backup"]["recoverable"]).len() == 1
+    });
+
+    cluster.case("the namespace is lost just after a commit");
+    cluster.sql(&cluster.primary(), "INSERT INTO app.orders VALUES (3, 30)");
+    cluster.kubectl(&["delete", "namespace", &cluster.namespace]);
+    let cluster = apply_from_git(&storage, KEY);
+    cluster.settle();
+    let restore = cluster.status()["restore"].take();
+    assert!(restore["phase"] == "Succeeded" && !text(&restore["message"]).contains("warning"), "{restore}");
+    cluster.assert_everywhere("SELECT SUM(price) FROM app.orders", "60");
+    assert_eq!(
+        cluster.sql(&cluster.primary(), "SELECT CONCAT(STATUS, @@event_scheduler) FROM information_schema.EVENTS"),
+        "ENABLEDON"
+    );
+    cluster.wait_for_user("store");
+    assert_eq!(cluster.log_in(&cluster.secret("store")).unwrap(), "store@%");
+}
+
+/// Runs the commands of the manual.
+fn copies_a_table_back(cluster: &Cluster) {
+    cluster.case("undo an UPDATE, and test a restore");
+    cluster.sql(&cluster.primary(), "UPDATE app.orders SET price = 0");
+    let search = || plugin(cluster, &["find-changes", "shop", "app.orders", "--since=1h", "--limit=1"]);
+    let found =
+        until("the archived UPDATE", || search().and_then(|it| ensure(it.contains("2 updated"), &it).map(|()| it)));
+    let (gtid, folder) = (found.split(' ').next().unwrap(), Folder::new().unwrap());
+    let manual = fs::read_to_string(path("docs/restore.md")).unwrap();
+    let commands = manual.split("```sh\n").nth(1).unwrap().split("```").next().unwrap();
+    let kubectl = format!(
+        "kubectl() {{ if [ $1 = baton ]; then {} kubectl --namespace {1} \"${{@:2}}\"; else command kubectl --namespace {1} \"$@\"; fi; }}",
+        env!("CARGO_BIN_EXE_baton"),
+        cluster.namespace
+    );
+    let output =
+        run("bash", &["-euc", &format!("{kubectl}; cd {}; gtid={gtid}\n{commands}", folder.path().display())], "");
+    assert!(output.contains("scheduled events do not run until"), "{output}");
+    cluster.assert_everywhere("SELECT SUM(price) FROM app.orders", "30");
+    let tested = plugin(cluster, &["test-restore", "shop", "--before-gtid", gtid]).unwrap();
+    assert!(tested.contains("restore test Passed"), "{tested}");
+    assert!(plugin(cluster, &["repository", "shop", "verify"]).unwrap().contains("all are intact"));
 }

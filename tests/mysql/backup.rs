@@ -5,7 +5,14 @@ mod benchmark;
 mod faults;
 mod format;
 mod lab;
+mod long_history;
+mod proof;
+mod provider;
+mod random;
+mod recovery;
+mod stores;
 mod times;
+mod truth;
 
 use baton::{
     backup::{plan::Target, protocol::Need},
@@ -33,6 +40,8 @@ async fn restore_before_a_drop_has_exactly_the_confirmed_transactions(series: Se
 
     writes_unusual_transactions(&lab, series).await;
     archiver.catches_up(&lab).await;
+    let compared = lab.back_up(&["--test"]).await.test.unwrap().unwrap();
+    assert!(compared.ends_with("and 4 archived transactions give the same data"), "{compared}");
     leaves_out_an_unconfirmed_commit(&lab, &archiver).await;
     lab.fail_over().await;
     lab.primary().query("INSERT INTO app.t VALUES (100, 'of the new primary')").await.unwrap();
@@ -46,6 +55,9 @@ async fn restore_before_a_drop_has_exactly_the_confirmed_transactions(series: Se
     let found = archiver.command(&["find-drop", "app.t"]).unwrap();
     assert!(found.lines().count() == 1 && found.contains("DROP TABLE `app`.`t`"), "{found}");
     assert!(archiver.command(&["find-drop", "app.later"]).is_err());
+    let changes = archiver.command(&["find-changes", "app.t", "--min-rows=2", "--since=1h"]).unwrap();
+    assert!(changes.lines().count() == 2 && changes.contains("app.t: 0 inserted, 8 updated, 0 deleted"), "{changes}");
+    assert!(archiver.command(&["find-changes", "other"]).unwrap().contains("ALTER TABLE app.other ADD COLUMN"));
     let pod = lab.pod();
     let refusal = lab.restore(&pod, Target::Time("2020-01-01T00:00:00Z".parse().unwrap())).await.unwrap_err();
     assert!(refusal.contains("cannot be restored; restorable times: 20"), "{refusal}");

@@ -992,3 +992,14 @@ groups:
       description: Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.
       runbook_url: docs/alerts.md#batonrestoretestfailed
       summary: "{{ $labels.cluster }}: The last restore test has failed, so a real restore may fail too."
+  - alert: BatonRestoreTooSlow
+    expr: >-
+      max by (cluster) (baton_restore_expected_seconds) > max by (cluster)
+      (baton_restore_limit_seconds)
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      description: Run kubectl baton backup, and schedule backups more often.
+      runbook_url: docs/alerts.md#batonrestoretooslow
+      summary: "{{ $labels.cluster }}: Restoring the latest state would take longer than spec.backup.restoreTimeLimit."

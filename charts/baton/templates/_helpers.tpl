@@ -255,6 +255,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   resources: [jobs]
   verbs: [get, create, delete]
 - apiGroups: [""]
+  resources: [pods]
+  verbs: [delete]
+- apiGroups: [""]
   resources: [secrets]
   verbs: [create]
 {{- end }}

@@ -78,3 +78,72 @@ pub struct SecretCopy {
     #[schemars(length(min = 1, max = 253), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
     pub name: Option<String>,
 }
+
+/// Further fields of `spec.backup` of a `MysqlCluster`.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupAdditions {
+    /// If true, a new cluster restores the newest state of the last cluster with its namespace and name from this
+    /// repository, and starts empty only if the repository shows that there was none. spec.restore takes precedence.
+    /// Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_restore: bool,
+
+    /// Longest acceptable time for restoring the latest state, for example 4h. The alert BatonRestoreTooSlow fires when
+    /// status.backup.expectedRestoreTime is longer. Default: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_time_limit: Option<Duration>,
+}
+
+/// Further fields of `spec.restore` of a `MysqlCluster`.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreAdditions {
+    /// GTID set of archived transactions to leave out, for example one that cannot be replayed. They count as executed.
+    /// Later transactions that depend on them fail. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 38, max = 4096))]
+    pub skip_gtids: Option<String>,
+}
+
+/// Further fields of a repository on Google Cloud Storage or Azure.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+pub struct EndpointAddition {
+    /// URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+    /// account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 300))]
+    #[x_kube(validation = ("self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')", "must be the URL of the service, starting with https:// or http://"))]
+    pub endpoint: Option<String>,
+}
+
+/// Further fields of the spec of a `MysqlBackup`.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct TestAdditions {
+    /// If set, Baton makes no backup, and tests the restore of this moment. {} means the end of the archive. A backup is
+    /// also compared with the one before it and the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test_only: Option<TestTarget>,
+}
+
+/// The moment to test.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("[has(self.time), has(self.beforeGtid), has(self.backup)].filter(x, x).size() <= 1", "at most one of time, beforeGtid and backup can be set"))]
+pub struct TestTarget {
+    /// Time in RFC 3339 format, for example 2027-01-05T09:30:00Z.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 40), extend("format" = "date-time"))]
+    pub time: Option<String>,
+
+    /// GTID of the first transaction to leave out, as UUID:NUMBER.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 38, max = 100))]
+    pub before_gtid: Option<String>,
+
+    /// ID of a backup, or the name that its MysqlBackup had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub backup: Option<String>,
+}

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use super::{
     MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation,
     MysqlRegistration, MysqlSwitchover, MysqlUser,
-    additions::{InstanceAdditions, UserAdditions},
+    additions::{BackupAdditions, EndpointAddition, InstanceAdditions, RestoreAdditions, TestAdditions, UserAdditions},
     mysql_cluster::instances::defaults::DEPENDENT,
     unsupported::UNSUPPORTED,
 };
@@ -42,11 +42,14 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let mut cluster = serde_json::to_value(MysqlCluster::crd())?;
     if let Some(spec) = cluster.pointer_mut(SPEC) {
         add_fields::<InstanceAdditions>(&mut spec["properties"]["instances"]);
+        add_backup_fields(spec);
         reject_unsupported(spec);
         remove_dependent_defaults(spec);
     }
     let mut user = serde_json::to_value(MysqlUser::crd())?;
     user.pointer_mut(SPEC).into_iter().for_each(add_fields::<UserAdditions>);
+    let mut backup = serde_json::to_value(MysqlBackup::crd())?;
+    backup.pointer_mut(SPEC).into_iter().for_each(add_fields::<TestAdditions>);
     let others = [
         MysqlFailover::crd(),
         MysqlSwitchover::crd(),
@@ -55,7 +58,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
         MysqlRegistration::crd(),
         serde_json::from_value(user)?,
         MysqlDatabase::crd(),
-        MysqlBackup::crd(),
+        serde_json::from_value(backup)?,
         MysqlBackupSchedule::crd(),
     ];
     let others = others.map(serde_json::to_value);
@@ -75,6 +78,19 @@ fn add_fields<T: JsonSchema>(schema: &mut Value) {
     let mut added = settings.into_generator().into_root_schema_for::<T>().to_value();
     if let (Value::Object(fields), Value::Object(added)) = (&mut schema["properties"], added["properties"].take()) {
         fields.extend(added);
+    }
+}
+
+/// Adds the further fields of `backup` and `restore` to the schema of `spec`.
+fn add_backup_fields(spec: &mut Value) {
+    add_fields::<BackupAdditions>(&mut spec["properties"]["backup"]);
+    add_fields::<RestoreAdditions>(&mut spec["properties"]["restore"]);
+    for (section, store) in [("backup", "gcs"), ("backup", "azure"), ("restore", "gcs"), ("restore", "azure")] {
+        add_fields::<EndpointAddition>(&mut spec["properties"][section]["properties"][store]);
+    }
+    let rule = "!has(self.backup) || !has(self.backup.autoRestore) || !self.backup.autoRestore || has(self.instances)";
+    if let Some(rules) = spec["x-kubernetes-validations"].as_array_mut() {
+        rules.push(json!({ "rule": rule, "message": "backup.autoRestore requires instances" }));
     }
 }
 

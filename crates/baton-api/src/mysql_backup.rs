@@ -37,7 +37,7 @@ pub struct MysqlBackupSpec {
     pub cluster_name: String,
 
     /// Start (default): a server must start from the copy, and the uploaded objects are read back. Restore: Baton also
-    /// downloads the backup, runs CHECK TABLE on every table and replays the archive.
+    /// downloads the backup, runs CHECK TABLE on every table, and compares it with the backup before and the archive.
     #[serde(default)]
     pub verify: Verify,
 
@@ -103,9 +103,14 @@ pub struct MysqlBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
 
-    /// Result of the restore test, with spec.verify Restore.
+    /// Result of the restore test, with spec.verify Restore or spec.testOnly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test: Option<RestoreTest>,
+
+    /// True if this object only tests a restore, and makes no backup.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub test_only: bool,
 
     /// Ready (the backup has succeeded), Reconciling (it is waiting or running) and Stalled (it has failed).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -145,7 +150,7 @@ pub struct RestoreTest {
 /// Outcome of a restore test.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestResult {
-    /// The restored server has intact tables and the planned GTID set.
+    /// The restored server has intact tables, the planned GTID set and the expected data.
     Passed,
     /// The backup or the archive could not be restored.
     Failed,

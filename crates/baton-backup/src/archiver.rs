@@ -4,7 +4,10 @@
 //! set. A commit enters the set after its semi-sync ACK, so the archive never has a transaction that a lossless failover
 //! can lose. A second loop, `survey`, reads the repository, applies retention and reports what can be restored.
 
+mod continuity;
+mod copy;
 mod log;
+mod primary;
 mod round;
 mod spool;
 mod survey;
@@ -22,10 +25,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::round::Rounds;
+use self::{log::Log, round::Rounds};
 use crate::{
     Error, Kind,
-    format::Position,
+    estimate::Basis,
     protocol::{ArchiveReport, Assignment},
     repository::Repository,
 };
@@ -34,6 +37,11 @@ use crate::{
 const SOURCE_RETRY: Duration = Duration::from_secs(1);
 /// Pause after any other failure.
 const RETRY: Duration = Duration::from_secs(5);
+/// Time for which a stopped archiver waits for the primary to begin a shutdown too, and to complete one. Both pods are
+/// stopped when a cluster or its namespace is deleted.
+const LINGER: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(50));
+/// Time after a write without the binary log for which more are expected.
+const BYPASS: Duration = Duration::from_secs(15);
 
 /// An archiver for one cluster.
 #[derive(Debug)]
@@ -53,11 +61,19 @@ struct State {
     /// Start of the last round that succeeded.
     caught_up: Instant,
     survey_problem: Option<Error>,
+    /// Description of the primary's filter that keeps changes out of its binary log.
+    filter: Option<String>,
+    /// Time and user of the last write without the binary log.
+    bypass: Option<(Instant, String)>,
+    /// The inputs of the expected time of a restore: the newest backup, and the total size of the archive.
+    basis: Option<Basis>,
+    bytes: u64,
 }
 
 impl State {
     fn new() -> Self {
-        Self { report: ArchiveReport::default(), caught_up: Instant::now(), survey_problem: None }
+        let (report, survey_problem, filter, bypass, basis, bytes) = Default::default();
+        Self { report, caught_up: Instant::now(), survey_problem, filter, bypass, basis, bytes }
     }
 }
 
@@ -71,43 +87,50 @@ impl Archiver {
     /// Returns the current state.
     #[must_use]
     pub fn report(&self) -> ArchiveReport {
-        let state = self.state();
+        let (interval, state) = (Duration::from_millis(self.assignments.borrow().interval_ms), self.state());
+        let filter = state.filter.clone().map(|filter| Kind::InvalidSettings.error(filter));
+        let estimate = state.basis.as_ref().zip(state.report.archived.as_ref());
         ArchiveReport {
             lag_ms: state.caught_up.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
-            problem: state.report.problem.clone().or_else(|| state.survey_problem.clone()),
+            problem: state.report.problem.clone().or_else(|| state.survey_problem.clone()).or(filter),
+            bypassed_by: state.bypass.clone().filter(|(at, _)| at.elapsed() < interval + BYPASS).map(|(_, user)| user),
+            restore_s: estimate.map(|(basis, archived)| basis.seconds(archived, state.bytes)),
             ..state.report.clone()
         }
     }
 
-    /// Archives until `stop` is cancelled, and then runs one last round. Failures are reported and retried.
+    /// Archives until `stop` is cancelled, and then for a few more seconds. Failures are reported and retried.
     pub async fn run(&self, stop: &CancellationToken) {
         loop {
             let current = self.assignment();
-            let moved = |new: &Assignment| new.repository != current.repository || new.history.id != current.history.id;
+            let moved =
+                |new: &Assignment| !new.repository.is_same(&current.repository) || new.history.id != current.history.id;
             tokio::select! {
-                () = Box::pin(self.serve(&current, stop)) => return,
+                stopped = Box::pin(self.serve(&current, stop)) => if stopped { return },
                 () = self.until(moved) => *self.state() = State::new(),
             }
         }
     }
 
-    async fn serve(&self, assignment: &Assignment, stop: &CancellationToken) {
+    /// Returns `false` if the repository could not be opened, and its settings have changed since.
+    async fn serve(&self, assignment: &Assignment, stop: &CancellationToken) -> bool {
         match Repository::open(&assignment.repository).map(|all| all.history(&assignment.history.id)) {
             Ok(repository) => tokio::select! {
-                () = Box::pin(self.archive(&repository, stop)) => {}
+                () = Box::pin(self.archive(&repository, stop)) => true,
                 never = Box::pin(survey::run(self, &repository)) => match never {},
             },
             Err(error) => {
                 self.fail(error);
-                stop.cancelled().await;
+                stop.run_until_cancelled(self.until(|new| new.repository != assignment.repository)).await.is_none()
             }
         }
     }
 
     async fn archive(&self, repository: &Repository, stop: &CancellationToken) {
-        let mut rounds = Rounds::new(self, repository);
+        let (mut rounds, mut stopped_at) = (Rounds::new(self, repository), None);
         loop {
-            let (assignment, last, started) = (self.assignment(), stop.is_cancelled(), Instant::now());
+            let (assignment, started) = (self.assignment(), Instant::now());
+            stopped_at = stopped_at.or(stop.is_cancelled().then_some(started));
             let address = |of: &Assignment| of.sources.primary.as_ref().map(|server| server.0.donor.clone());
             let replaced = |new: &Assignment| address(new).is_some() && address(new) != address(&assignment);
             // A round can hang on a frozen primary.
@@ -122,17 +145,23 @@ impl Archiver {
                     started + Duration::from_millis(assignment.interval_ms)
                 }
                 Err(error) => {
-                    rounds.disconnect();
                     let pause = if error.kind == Kind::SourceUnavailable { SOURCE_RETRY } else { RETRY };
                     self.fail(error);
                     Instant::now() + pause
                 }
             };
-            if last {
-                return;
+            if let Some(stopped_at) = stopped_at {
+                let limit = if rounds.primary_is_stopping() { LINGER.1 } else { LINGER.0 };
+                let last = self.state().report.sealed || started - stopped_at >= limit;
+                // The primary sees that the archive is done only while the session exists.
+                sleep_until(Instant::now() + SOURCE_RETRY / 4).await;
+                if last {
+                    return;
+                }
+                continue;
             }
             tokio::select! {
-                () = sleep_until(next) => {}
+                () = rounds.pause_until(next) => {}
                 () = self.until(replaced) => {}
                 () = stop.cancelled() => {}
             }
@@ -162,9 +191,10 @@ impl Archiver {
     }
 
     /// Reports a position that is stored in the repository. `broken` means that it does not continue the previous one.
-    fn publish(&self, position: &Position, broken: bool) {
-        let report = &mut self.state().report;
+    fn publish(&self, Log { position, checkpoint, .. }: &Log, broken: bool) {
+        let State { report, bytes, .. } = &mut *self.state();
         (report.archived, report.until) = (Some(position.gtids.clone()), Some(position.until));
+        (report.sealed, *bytes) = (checkpoint.sealed, checkpoint.bytes);
         if broken {
             report.summary.iter_mut().for_each(|summary| summary.open = false);
             self.changed.notify_one();

@@ -5,7 +5,7 @@
 
 use std::io::{self, BufRead, Cursor, Read, Write};
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::ready, stream};
 use sha2::{Digest, Sha256};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
@@ -62,6 +62,12 @@ impl Repository {
             _ if sha256(&content) != part.sha256 => Err(self.damaged(&name, "is corrupt: its SHA-256 is wrong")),
             _ => Ok(content),
         }
+    }
+
+    /// Checks the size and the hash of every part.
+    pub(crate) async fn check_blob(&self, stem: &str, blob: &Blob) -> Result<()> {
+        let read = |index: usize| self.read_part(part_name(stem, blob.recipient.is_some(), index), &blob.parts[index]);
+        stream::iter(0..blob.parts.len()).map(read).buffered(TRANSFERS).try_for_each(|_| ready(Ok(()))).await
     }
 
     /// Passes the content of a blob to `consume`, which runs on another thread. `advance` gets the number of parts that

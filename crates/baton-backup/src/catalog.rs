@@ -3,11 +3,17 @@
 //! Everything follows from GTID sets. A server can apply a segment if it has the segment's `after`, so a gap, a lost
 //! object and a second archiver need no special case.
 
+use std::collections::BTreeSet;
+
 use baton_core::model::gtid::GtidSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::format::{Backup, Position};
+use crate::{
+    findings::Finding,
+    format::{Backup, Position},
+    head::Checkpoint,
+};
 
 /// The backups and the archive of one history.
 #[derive(Debug, Clone, Default)]
@@ -20,6 +26,12 @@ pub struct Catalog {
     pub unfinished: Vec<String>,
     /// Descriptions of the manifests that cannot be read.
     pub damage: Vec<String>,
+    /// The findings of tests and of the archiver.
+    #[doc(hidden)]
+    pub findings: Vec<Finding>,
+    /// The state in the head.
+    #[doc(hidden)]
+    pub checkpoint: Checkpoint,
 }
 
 /// A backup in the catalog.
@@ -46,6 +58,15 @@ pub struct Span {
     pub flaw: Option<String>,
 }
 
+impl Span {
+    /// Returns the span with only the names of its first and last segments.
+    pub(crate) fn ends(&self) -> Self {
+        let last = self.names.last().filter(|_| self.names.len() > 1);
+        let names = self.names.first().into_iter().chain(last).cloned().collect();
+        Self { names, after: self.after.clone(), end: self.end.clone(), flaw: self.flaw.clone() }
+    }
+}
+
 /// A period to any moment of which the cluster can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
@@ -63,6 +84,17 @@ pub(crate) struct Reach<'a> {
     pub(crate) gtids: GtidSet,
     /// The times to which the backup can be restored. `None` until the archive has passed the backup.
     pub(crate) range: Option<Range>,
+    /// The last time that the backup restores exactly, if a finding limits that.
+    pub(crate) exact_until: Option<Timestamp>,
+}
+
+impl Reach<'_> {
+    /// Returns the part of the range that gives exactly the data of its time.
+    fn exact(&self) -> Option<Range> {
+        let Range { from, until } = self.range?;
+        let until = self.exact_until.map_or(until, |limit| limit.min(until));
+        (from <= until).then_some(Range { from, until })
+    }
 }
 
 /// The transactions that each lossy failover has lost.
@@ -100,7 +132,13 @@ impl Catalog {
         Void(all)
     }
 
-    /// Returns why restores do not use a backup, unless it is named.
+    /// Returns why a backup cannot be restored at all.
+    pub(crate) fn flaw(&self, entry: &Entry) -> Option<String> {
+        let rejected = self.findings.iter().any(|it| matches!(it, Finding::Rejected(id) if *id == entry.manifest.id));
+        entry.flaw.clone().or_else(|| rejected.then(|| "it has failed its restore test".to_owned()))
+    }
+
+    /// Returns why restores of the latest state do not use a backup.
     #[must_use]
     pub fn problem(&self, entry: &Entry) -> Option<String> {
         let backup = &entry.manifest;
@@ -109,8 +147,8 @@ impl Catalog {
         let later = self.spans.iter().filter(|span| span.end.epoch > backup.epoch);
         let mut starts = later.filter_map(|span| span.end.start.as_ref()).filter(|start| start.time > backup.time);
         let lost = !void.is_empty() || starts.any(|start| !start.gtids.contains(&backup.gtids));
-        let lost = lost.then(|| "it has transactions that a later failover has lost".to_owned());
-        entry.flaw.clone().or(lost)
+        let lost = lost.then(|| "it has transactions that the primary has lost since".to_owned());
+        self.flaw(entry).or(lost)
     }
 
     /// Returns the reach of each usable backup, oldest first.
@@ -121,7 +159,12 @@ impl Catalog {
     }
 
     fn reach<'a>(&'a self, backup: &'a Backup, void: &Void) -> Reach<'a> {
-        let mut reach = Reach { backup, spans: Vec::new(), gtids: backup.gtids.clone(), range: None };
+        let limit = |finding: &Finding| match finding {
+            Finding::Break { before, after, .. } if backup.id < *before => Some(*after),
+            _ => None,
+        };
+        let exact_until = self.findings.iter().filter_map(limit).chain(self.checkpoint.filtered_since).min();
+        let mut reach = Reach { backup, spans: Vec::new(), gtids: backup.gtids.clone(), range: None, exact_until };
         for span in self.spans.iter().filter(|span| span.flaw.is_none()) {
             if !reach.gtids.contains(&span.after.subtract(&void.since(span.end.void.len()))) {
                 continue;
@@ -147,11 +190,30 @@ impl Catalog {
         })
     }
 
-    /// Returns the times to which the cluster can be restored, oldest first.
+    /// Returns the catalog as it was before each loss of transactions, oldest first. The data of those times had them.
+    pub(crate) fn before_losses(&self) -> impl Iterator<Item = Self> {
+        let head = |end: &Position| Span { names: Vec::new(), after: end.gtids.clone(), end: end.clone(), flaw: None };
+        let spans =
+            Vec::from_iter(self.spans.iter().map(Span::ends).chain(self.checkpoint.before_losses.iter().map(head)));
+        let mut timelines = BTreeSet::from_iter(spans.iter().map(|span| span.end.void.len()));
+        timelines.pop_last();
+        timelines.into_iter().map(move |timeline| Self {
+            backups: self.backups.iter().filter(|entry| entry.manifest.timeline <= timeline).cloned().collect(),
+            spans: spans.iter().filter(|span| span.end.void.len() <= timeline).cloned().collect(),
+            findings: self.findings.clone(),
+            checkpoint: Checkpoint { filtered_since: self.checkpoint.filtered_since, ..Checkpoint::default() },
+            ..Self::default()
+        })
+    }
+
+    /// Returns the times to which the cluster can be restored exactly, oldest first.
     #[must_use]
     pub fn ranges(&self) -> Vec<Range> {
+        let exact = |catalog: &Self| Vec::from_iter(catalog.reaches().iter().filter_map(Reach::exact));
+        let mut all = Vec::from_iter(self.before_losses().flat_map(|earlier| exact(&earlier)).chain(exact(self)));
+        all.sort_by_key(|range| range.from);
         let mut merged: Vec<Range> = Vec::new();
-        for range in self.reaches().into_iter().filter_map(|reach| reach.range) {
+        for range in all {
             match merged.last_mut() {
                 Some(last) if range.from <= last.until => last.until = last.until.max(range.until),
                 _ => merged.push(range),

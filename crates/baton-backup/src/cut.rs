@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Apply,
-    /// The server has the transaction already, or it is void.
+    /// The server has the transaction already, or must not get its changes.
     Skip,
     /// The target is reached.
     Stop,
@@ -28,7 +28,10 @@ pub(crate) struct Cutter {
     /// Commit time of the last applied transaction.
     pub(crate) last_commit_us: Option<i64>,
     pub(crate) stopped: bool,
+    skip: GtidSet,
     backup: GtidSet,
+    /// The transactions of all planned segments.
+    reachable: GtidSet,
     target: Target,
     all_void: Void,
     /// The void transactions of the current segment.
@@ -42,8 +45,13 @@ impl Cutter {
         Self {
             planned: plan.backup.gtids.clone(),
             last_commit_us: None,
-            stopped: false,
+            stopped: matches!(&plan.target, Target::Gtids(gtids) if *gtids == plan.backup.gtids),
+            skip: plan.skip.clone(),
             backup: plan.backup.gtids.clone(),
+            reachable: plan
+                .spans
+                .iter()
+                .fold(GtidSet::default(), |all, span| all.union(&plan.void.surviving(&span.end))),
             target: plan.target.clone(),
             all_void: plan.void.clone(),
             void: GtidSet::default(),
@@ -67,7 +75,11 @@ impl Cutter {
         let beyond = match &self.target {
             Target::Time(time) => *committed_us > time.as_microsecond(),
             Target::Before(gtid) => gtid.has(source, *number),
-            Target::Latest | Target::Backup(_) => false,
+            Target::Gtids(gtids) if self.planned.contains(gtids) => {
+                self.stopped = true;
+                return Ok(Verdict::Stop);
+            }
+            Target::Latest | Target::Backup(_) | Target::Gtids(_) => false,
         };
         if beyond && !void {
             self.stopped = true;
@@ -77,26 +89,35 @@ impl Cutter {
             };
         }
         self.seen.insert(source, *number);
-        if void || self.planned.has(source, *number) {
+        let unwanted = matches!(&self.target, Target::Gtids(gtids) if !gtids.has(source, *number));
+        if void || unwanted || self.planned.has(source, *number) {
             return Ok(Verdict::Skip);
         }
         self.planned.insert(source, *number);
+        if self.skip.has(source, *number) {
+            return Ok(Verdict::Skip);
+        }
         self.last_commit_us = Some(*committed_us);
         Ok(Verdict::Apply)
     }
 
     /// Checks that a segment that was read to its end had the transactions of its manifest.
-    pub(crate) fn end(&self, segment: &Segment) -> Result<()> {
+    pub(crate) fn end(&mut self, segment: &Segment) -> Result<()> {
+        self.stopped |= matches!(&self.target, Target::Gtids(gtids) if self.planned.contains(gtids));
         match self.stopped || self.seen == segment.end.gtids {
             true => Ok(()),
             false => Err(Kind::RepositoryDamaged.error("a segment has other transactions than its manifest lists")),
         }
     }
 
-    /// Checks, after the last segment, that a target GTID was found.
+    /// Checks, after the last segment, that no segment has vanished since the plan was made, and that a target GTID was found.
     pub(crate) fn finish(&self) -> Result<()> {
+        let missing = self.reachable.subtract(&self.planned);
         match &self.target {
-            Target::Before(gtid) if !self.stopped => {
+            _ if !self.stopped && !missing.is_empty() => {
+                Err(Kind::RepositoryDamaged.error(format!("the archive lacks the transactions {missing}")))
+            }
+            Target::Before(gtid) | Target::Gtids(gtid) if !self.stopped => {
                 Err(Kind::TargetUnreachable.error(format!("the archive has no transaction {gtid}")))
             }
             _ => Ok(()),

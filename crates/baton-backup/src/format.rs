@@ -14,12 +14,18 @@ pub const FORMAT: u32 = 1;
 pub(crate) const HISTORY: &str = "history.json";
 /// Name of the [`Head`].
 pub(crate) const HEAD: &str = "head.json";
+/// Directory of the heads in a store that keeps or refuses what is overwritten.
+pub(crate) const HEADS: &str = "heads";
+/// Directory of the findings.
+pub(crate) const FINDINGS: &str = "findings";
 /// Directory of the backups.
 pub(crate) const BACKUPS: &str = "backups";
 /// Directory of the segments.
 pub(crate) const SEGMENTS: &str = "binlog";
 /// Name of a [`Backup`] in its directory.
 pub(crate) const MANIFEST: &str = "manifest.json";
+/// Name of the measurements in a backup's directory.
+pub(crate) const MEASURED: &str = "measured.json";
 
 /// Identity of the cluster that writes one directory of the repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,10 +159,25 @@ pub struct Segment {
     pub data: Blob,
 }
 
+/// The manifest of a segment, with the fields that [`Segment`] cannot gain.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct StoredSegment {
+    #[serde(flatten)]
+    pub(crate) segment: Segment,
+    /// The primary's options that change the effect of a transaction, unless they have their defaults.
+    #[serde(default)]
+    pub(crate) options: Option<Config>,
+}
+
 /// Returns the ID for a backup that starts at `now`.
 #[must_use]
 pub fn backup_id(now: Timestamp) -> String {
-    format!("{}-{}", now.strftime("%Y%m%dT%H%M%SZ"), random())
+    format!("{}-{}", id_start(now), random())
+}
+
+/// Returns a text that sorts after the IDs of the backups that started in an earlier second, and before the others.
+pub(crate) fn id_start(time: Timestamp) -> String {
+    time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 /// Returns a name for a segment that no other archiver or attempt uses.
@@ -191,7 +212,12 @@ pub(crate) fn part_name(stem: &str, encrypted: bool, index: usize) -> String {
     format!("{stem}.zst{}.{:07}", if encrypted { ".age" } else { "" }, index + 1)
 }
 
-fn random() -> String {
+/// Returns the number at the end of a part's name.
+pub(crate) fn part_number(name: &str) -> Option<u64> {
+    name.rsplit_once('.')?.1.parse().ok()
+}
+
+pub(crate) fn random() -> String {
     use std::hash::{BuildHasher, RandomState};
     format!("{:08x}", RandomState::new().hash_one(()) >> 32)
 }

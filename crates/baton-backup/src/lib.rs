@@ -4,10 +4,11 @@
 //! | Modules | Job |
 //! | --- | --- |
 //! | [`mod@format`], [`protocol`] | The stored manifests, and the messages between the operator and its pods. |
-//! | [`catalog`], [`plan`], `cut`, [`retention`] | Pure decisions: what can be restored, how, and what may be deleted. |
+//! | [`catalog`], [`plan`], `cut`, [`retention`], `estimate`, `statement` | Pure decisions: what can be restored, how, and what may be deleted. |
 //! | [`store`], [`repository`], `blob`, `keys` | Objects, compression, encryption and checksums. |
-//! | [`inventory`], [`data`], [`replay`], [`drops`], `prune` | Reading and writing whole backups and archives. |
-//! | [`archiver`] | Follows the primary's binary log. |
+//! | `head`, `segments`, `findings`, `histories` | The kinds of object, and how each is found. |
+//! | [`inventory`], `locate`, [`data`], [`replay`], `search`, [`drops`], `verify`, `prune` | Reading and writing whole backups and archives. |
+//! | [`archiver`], `replay_options`, `shutdown` | Follows the primary's binary log, and records how to apply it. |
 
 pub mod archiver;
 mod blob;
@@ -16,19 +17,40 @@ mod cut;
 pub mod data;
 pub mod drops;
 mod error;
+#[doc(hidden)]
+pub mod estimate;
+#[doc(hidden)]
+pub mod findings;
 pub mod format;
+#[doc(hidden)]
+pub mod head;
+#[doc(hidden)]
+pub mod histories;
 pub mod inventory;
 mod keys;
+#[doc(hidden)]
+pub mod locate;
 pub mod plan;
 mod progress;
 pub mod protocol;
-mod prune;
+#[doc(hidden)]
+pub mod prune;
 pub mod replay;
+#[doc(hidden)]
+pub mod replay_options;
 pub mod repository;
 pub mod retention;
+#[doc(hidden)]
+pub mod search;
+mod segments;
+#[doc(hidden)]
+pub mod shutdown;
+mod statement;
 pub mod store;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod verify;
 
 pub use error::{Error, Kind, Result};
 pub use progress::Progress;

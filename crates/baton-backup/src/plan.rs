@@ -6,12 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Error, Kind, Result,
-    catalog::{Catalog, Range, Reach, Span, Void},
+    catalog::{Catalog, Entry, Range, Reach, Span, Void},
     format::Backup,
 };
 
 /// Maximum number of ranges, and of flaws, that a refusal lists.
 const LISTED_MAX: usize = 4;
+/// Maximum number of ways to one target.
+const PLANS_MAX: usize = 8;
 
 /// The moment to restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +26,9 @@ pub enum Target {
     Before(GtidSet),
     /// The backup with this ID or name, without the archive.
     Backup(String),
+    /// Exactly these transactions.
+    #[doc(hidden)]
+    Gtids(GtidSet),
 }
 
 /// One way to reach a target.
@@ -34,6 +39,18 @@ pub struct Plan {
     pub(crate) spans: Vec<Span>,
     pub(crate) void: Void,
     pub(crate) target: Target,
+    /// The time after which the data may differ from the primary's, if the target can lie beyond it.
+    #[doc(hidden)]
+    pub inexact_after: Option<Timestamp>,
+    /// The transactions that count as applied without having any effect.
+    #[doc(hidden)]
+    pub skip: GtidSet,
+}
+
+impl Plan {
+    fn new(backup: &Backup, spans: Vec<Span>, void: Void, target: &Target, inexact_after: Option<Timestamp>) -> Self {
+        Self { backup: backup.clone(), spans, void, target: target.clone(), inexact_after, skip: GtidSet::default() }
+    }
 }
 
 impl Range {
@@ -52,30 +69,61 @@ impl Catalog {
     /// # Errors
     /// There is no way. The message lists what can be restored.
     pub fn plans(&self, target: &Target) -> Result<Vec<Plan>> {
-        let reaches = self.reaches();
+        let earlier = || self.before_losses().map(|earlier| earlier.ways(target)).filter(|ways| !ways.is_empty());
+        let plans = match target {
+            Target::Time(_) => earlier().next().unwrap_or_else(|| self.ways(target)),
+            Target::Before(_) => {
+                Some(self.ways(target)).filter(|it| !it.is_empty()).or_else(|| earlier().last()).unwrap_or_default()
+            }
+            Target::Latest | Target::Gtids(_) => self.ways(target),
+            Target::Backup(wanted) => {
+                let plan = |backup: &Backup| Plan::new(backup, Vec::new(), self.void(), target, None);
+                self.named(wanted).map(plan).into_iter().collect()
+            }
+        };
+        if plans.is_empty() { Err(self.refusal(target)) } else { Ok(plans) }
+    }
+
+    fn ways(&self, target: &Target) -> Vec<Plan> {
+        let (reaches, void) = (self.reaches(), self.void());
         let leads_there = |reach: &&Reach<'_>| match target {
             Target::Latest => self.is_current(reach) && self.knows_its_end(),
             Target::Time(time) => reach.range.is_some_and(|range| (range.from..=range.until).contains(time)),
             Target::Before(gtid) => {
                 reach.range.is_some() && reach.gtids.contains(gtid) && !reach.backup.gtids.contains(gtid)
             }
+            Target::Gtids(gtids) => reach.gtids.contains(gtids) && gtids.contains(&reach.backup.gtids),
             Target::Backup(_) => false,
         };
         let mut fitting: Vec<_> = reaches.iter().rev().filter(leads_there).collect();
         if let (Target::Latest, Some(newest)) = (target, fitting.first().copied()) {
             fitting.retain(|reach| reach.gtids.contains(&newest.gtids));
         }
-        let plan = |backup: &Backup, spans: &[&Span]| Plan {
-            backup: backup.clone(),
-            spans: spans.iter().copied().cloned().collect(),
-            void: self.void(),
-            target: target.clone(),
+        let plan = |reach: &&Reach<'_>| {
+            let needed = reach.spans.iter().filter(|span| !reach.backup.gtids.contains(&void.surviving(&span.end)));
+            let inexact = reach.exact_until.filter(|limit| !matches!(target, Target::Time(time) if time <= limit));
+            Plan::new(reach.backup, needed.map(|span| span.ends()).collect(), void.clone(), target, inexact)
         };
-        let plans: Vec<_> = match target {
-            Target::Backup(wanted) => self.named(wanted).map(|backup| plan(backup, &[])).into_iter().collect(),
-            _ => fitting.iter().map(|reach| plan(reach.backup, &reach.spans)).collect(),
-        };
-        if plans.is_empty() { Err(self.refusal(target)) } else { Ok(plans) }
+        fitting.iter().take(PLANS_MAX).map(plan).collect()
+    }
+
+    /// Returns the transactions that the archive begins after.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beginning(&self) -> Option<&GtidSet> {
+        self.spans.first().map(|span| &span.after)
+    }
+
+    /// Plans to apply this archive to `backup`, which belongs to another history and has been brought to its beginning.
+    ///
+    /// # Errors
+    /// The archive does not lead from its beginning to the target.
+    #[doc(hidden)]
+    pub fn continuation(&self, backup: &Backup, target: &Target) -> Result<Plan> {
+        let gtids = self.beginning().cloned().unwrap_or_default();
+        let manifest = Backup { gtids, time: Timestamp::MIN, epoch: u64::MAX, timeline: 0, ..backup.clone() };
+        let catalog = Self { backups: vec![Entry { manifest, bytes: 0, flaw: None }], ..self.clone() };
+        catalog.ways(target).pop().ok_or_else(|| self.refusal(target))
     }
 
     /// Checks that no unreadable manifest can be that of the last segment.
@@ -94,11 +142,12 @@ impl Catalog {
             Target::Time(time) => format!("the time {time}"),
             Target::Before(gtid) => format!("the state before {gtid}"),
             Target::Backup(name) => format!("the backup {name}"),
+            Target::Gtids(gtids) => format!("the state with {gtids}"),
         };
         let newest = |all: Vec<String>| all[all.len().saturating_sub(LISTED_MAX)..].join(", ");
         let ranges = self.ranges().into_iter().filter_map(Range::seconds);
         let ranges = ranges.map(|range| format!("{} to {}", range.from, range.until)).collect();
-        let readable = self.backups.iter().filter(|entry| entry.flaw.is_none());
+        let readable = self.backups.iter().filter(|entry| self.flaw(entry).is_none());
         let backups = readable.map(|entry| entry.manifest.id.clone()).collect();
         let mut message = format!("{what} cannot be restored");
         for (heading, text) in [("restorable times", newest(ranges)), ("backups", newest(backups))] {

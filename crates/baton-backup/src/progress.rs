@@ -1,17 +1,20 @@
 //! The current step of a backup or a restore, which another task reports.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The name of a step, and its percentage.
 type Step = (&'static str, Option<u64>);
 
 /// A shared handle to a step and its percentage.
 #[derive(Debug, Clone, Default)]
-pub struct Progress(Arc<Mutex<Option<Step>>>);
+pub struct Progress {
+    step: Arc<Mutex<Option<Step>>>,
+    awaited: Arc<Mutex<Weak<String>>>,
+}
 
 impl Progress {
     fn lock(&self) -> MutexGuard<'_, Option<Step>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.step.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts a step.
@@ -28,6 +31,13 @@ impl Progress {
         }
     }
 
+    /// Adds to the description that the step waits for `what`, until the result is dropped.
+    pub(crate) fn wait(&self, what: String) -> Arc<String> {
+        let what = Arc::new(what);
+        *self.awaited.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&what);
+        what
+    }
+
     /// Ends the last step.
     pub fn clear(&self) {
         self.lock().take();
@@ -37,6 +47,8 @@ impl Progress {
     #[must_use]
     pub fn text(&self) -> Option<String> {
         let (step, percent) = (*self.lock())?;
-        Some(percent.map_or_else(|| step.to_owned(), |percent| format!("{step}: {percent}%")))
+        let awaited = self.awaited.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let percent = percent.map(|percent| format!(": {percent}%")).unwrap_or_default();
+        Some(format!("{step}{percent}{}", awaited.map(|what| format!("; waiting for {what}")).unwrap_or_default()))
     }
 }

@@ -5,7 +5,7 @@
 //! only be added, and each needs a default.
 
 use baton_core::{
-    instances::protocol::{Accounts, CloneRequest},
+    instances::protocol::{Accounts, CloneRequest, Script},
     model::{gtid::GtidSet, id::ServerAddr},
 };
 use baton_mysql::{
@@ -22,6 +22,9 @@ use crate::{
 
 /// `POST` with an [`Assignment`]. The archiver returns an [`ArchiveReport`], and a backup Job its current step.
 pub const ASSIGN: &str = "/assign";
+/// `POST` with [`Settings`] to an instance manager: replaces the credentials of its running restore.
+#[doc(hidden)]
+pub const RENEW: &str = "/renew";
 
 /// The repository and the servers of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +136,15 @@ pub struct ArchiveReport {
     pub until: Option<Timestamp>,
     /// Content of the repository. `None` until it has been read.
     pub summary: Option<Summary>,
+    /// Whether the primary has shut down, and the archive has all its transactions.
+    #[doc(hidden)]
+    pub sealed: bool,
+    /// The user who is writing without the binary log. A backup must wait until that has ended.
+    #[doc(hidden)]
+    pub bypassed_by: Option<String>,
+    /// Expected time for restoring the latest state, in seconds.
+    #[doc(hidden)]
+    pub restore_s: Option<u64>,
 }
 
 /// Content of a history.
@@ -153,6 +165,9 @@ pub struct Summary {
     pub void: GtidSet,
     /// Descriptions of some unusable objects, and of a failure to delete expired ones.
     pub warnings: Vec<String>,
+    /// Whether only the newest backups have been read so far.
+    #[doc(hidden)]
+    pub partial: bool,
 }
 
 /// Reason for an unscheduled backup.
@@ -201,4 +216,34 @@ pub struct RestoreRequest {
     pub target: Target,
     /// The accounts of the new cluster.
     pub accounts: Accounts,
+}
+
+/// A [`RestoreRequest`] with the fields that it cannot gain.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreOrder {
+    /// The request.
+    #[serde(flatten)]
+    pub request: RestoreRequest,
+    /// Time at which the user asked for the restore. The latest state includes what was confirmed by then.
+    #[serde(default)]
+    pub requested: Option<Timestamp>,
+    /// The transactions to leave out.
+    #[serde(default)]
+    pub skip: GtidSet,
+    /// Set if the cluster restores its own newest state, in place of the request's history and target.
+    #[serde(default)]
+    pub automatic: Option<Automatic>,
+}
+
+/// A cluster that restores itself if it has had backups.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Automatic {
+    /// Namespace of the cluster.
+    pub namespace: String,
+    /// Name of the cluster.
+    pub name: String,
+    /// The scripts for an empty database.
+    pub scripts: Vec<Script>,
 }

@@ -1,42 +1,51 @@
 //! Turns the segments of a plan into relay logs, one batch at a time. The server's own applier replays them, because the
 //! official images have no `mysqlbinlog`, and the applier is several times as fast.
 
+mod batch;
+
 use std::{
     collections::VecDeque,
     fs::{self, File},
-    io::{self, BufReader, BufWriter, Write},
+    io,
     path::{Path, PathBuf},
 };
 
 use baton_core::model::{gtid::GtidSet, version::Version};
-use baton_mysql::binlog::transactions::{FileReader, Piece};
 use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
 
+#[doc(hidden)]
+pub use self::batch::Batch;
 use crate::{
     Error, Kind, Progress, Result,
-    cut::{Cutter, Verdict},
-    format::{self, Segment},
-    inventory,
+    cut::Cutter,
+    format::{self, Segment, StoredSegment},
     plan::Plan,
     repository::Repository,
+    segments::{self, Names},
 };
 
 /// Size and number of files from which a batch takes no further segment.
 const BATCH_BYTES: u64 = 64 << 20;
 const BATCH_FILES: usize = 1000;
-/// Number of segments that are downloaded at the same time.
-const DOWNLOADS: usize = 3;
+/// Number of manifests that are read at the same time.
+const MANIFESTS: usize = 32;
+/// Number and stored size of the segments that are downloaded at the same time.
+const DOWNLOADS: (usize, u64) = (8, 8 << 20);
 
 /// A replay in progress.
 #[derive(Debug)]
 pub struct Replay {
     repository: Repository,
     server: Version,
-    names: VecDeque<String>,
-    total: usize,
+    names: VecDeque<Names>,
+    /// The next segments. A damaged one matters only if it lies before the target.
+    manifests: VecDeque<(String, Result<StoredSegment>)>,
+    done: u64,
+    total: u64,
     cutter: Cutter,
+    merges: bool,
 }
 
 impl Replay {
@@ -45,11 +54,26 @@ impl Replay {
     /// # Errors
     /// A request fails.
     pub async fn new(repository: &Repository, plan: &Plan, server: Version) -> Result<Self> {
-        let mut names = VecDeque::new();
-        for span in &plan.spans {
-            names.extend(inventory::beyond(repository, span, &plan.void, &plan.backup.gtids).await?.iter().cloned());
+        let (mut names, mut total) = (VecDeque::new(), 0);
+        for (span, numbers) in plan.spans.iter().filter_map(|span| Some((span, segments::numbers(span)?))) {
+            let needed = |segment: &Segment| !plan.backup.gtids.contains(&plan.void.surviving(&segment.end));
+            // Only the first span can begin before the backup, unless two archivers have run.
+            let from = match names.is_empty() {
+                true => *segments::bisect(repository, numbers.clone(), 0, needed).await?.start(),
+                false => *numbers.start(),
+            };
+            total += (numbers.end() + 1).saturating_sub(from);
+            names.push_back(Names::of(repository, span, from));
         }
-        Ok(Self { repository: repository.clone(), server, total: names.len(), names, cutter: Cutter::new(plan) })
+        let (repository, cutter) = (repository.clone(), Cutter::new(plan));
+        Ok(Self { repository, server, names, manifests: VecDeque::new(), done: 0, total, cutter, merges: false })
+    }
+
+    /// Sets whether small transactions are merged, for an applier with one thread.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn merging(self, merges: bool) -> Self {
+        Self { merges, ..self }
     }
 
     /// Returns the GTID set that the server must have after it has applied all batches so far.
@@ -70,47 +94,83 @@ impl Replay {
     /// # Errors
     /// A request fails, a segment is damaged or missing, or a file cannot be written.
     pub async fn next_batch(&mut self, folder: &Path, base: &str, progress: &Progress) -> Result<Vec<String>> {
-        progress.set((self.total - self.names.len()) as u64, self.total as u64);
-        let (mut files, mut bytes) = (Vec::new(), 0);
-        while bytes < BATCH_BYTES && files.len() < BATCH_FILES && !self.cutter.stopped && !self.names.is_empty() {
-            let names: Vec<_> = self.names.drain(..self.names.len().min(DOWNLOADS)).collect();
-            let paths: Vec<_> = (0..names.len()).map(|index| folder.join(format!("{base}-segment-{index}"))).collect();
-            let downloads = names.iter().zip(&paths).map(|(name, path)| download(&self.repository, name, path));
-            for (downloaded, path) in join_all(downloads).await.into_iter().zip(paths) {
-                // A damaged segment after the target does not matter.
-                if !self.cutter.stopped {
-                    let name = format!("{base}.{:06}", files.len() + 1);
-                    let segment = downloaded.map_err(|error| self.with_alternative(error))?;
-                    bytes += self.convert(segment, path.clone(), folder.join(&name)).await?;
-                    files.push(name);
-                }
-                fs::remove_file(path)
-                    .or_else(|it| if it.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(it) })?;
-            }
-        }
-        if files.is_empty() {
-            self.cutter.finish()?;
-        }
-        Ok(files)
+        let batch = self.next(folder, base, progress).await?;
+        let names = batch.iter().flat_map(|batch| &batch.files).filter_map(|path| path.file_name()?.to_str());
+        Ok(names.map(str::to_owned).collect())
     }
 
-    /// Writes the transactions to apply as a relay log, and returns its size.
-    async fn convert(&mut self, segment: Segment, from: PathBuf, to: PathBuf) -> Result<u64> {
+    /// Like [`Replay::next_batch`], and describes the batch. All its segments have the same options.
+    ///
+    /// # Errors
+    /// A request fails, a segment is damaged or missing, or a file cannot be written.
+    #[doc(hidden)]
+    pub async fn next(&mut self, folder: &Path, base: &str, progress: &Progress) -> Result<Option<Batch>> {
+        progress.set(self.done, self.total);
+        let mut batch = Batch::new(self.cutter.clone());
+        while batch.bytes < BATCH_BYTES && batch.files.len() < BATCH_FILES && !batch.after.stopped {
+            let segments = self.take(&mut batch).await?;
+            if segments.is_empty() {
+                break;
+            }
+            let paths = Vec::from_iter(
+                (1..=segments.len()).map(|index| folder.join(format!("{base}.{:06}", batch.files.len() + index))),
+            );
+            let downloads = segments
+                .into_iter()
+                .zip(&paths)
+                .map(|((name, stored), path)| download(&self.repository, name, stored, source(path)));
+            for (downloaded, path) in join_all(Vec::from_iter(downloads)).await.into_iter().zip(paths) {
+                if batch.after.stopped {
+                    drop(fs::remove_file(source(&path)));
+                    continue;
+                }
+                let added = async { self.convert(batch, downloaded?, path).await }.await;
+                batch = added.map_err(|error| self.with_alternative(error))?;
+                (self.cutter, self.done) = (batch.after.clone(), self.done + 1);
+            }
+        }
+        if batch.files.is_empty() {
+            self.cutter.finish().map_err(|error| self.with_alternative(error))?;
+        }
+        Ok(Some(batch).filter(|batch| !batch.files.is_empty()))
+    }
+
+    /// Returns the next segments to download, for as long as they have the options of the batch.
+    async fn take(&mut self, batch: &mut Batch) -> Result<Vec<(String, Result<StoredSegment>)>> {
+        while self.manifests.is_empty()
+            && let Some(names) = self.names.front_mut()
+        {
+            let names = names.take(MANIFESTS).await?;
+            self.names.pop_front_if(|_| names.is_empty());
+            let manifests =
+                join_all(Vec::from_iter(names.iter().map(|name| segments::manifest(&self.repository, name)))).await;
+            self.manifests.extend(names.into_iter().zip(manifests));
+        }
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while let Some((_, next)) = self.manifests.front().filter(|_| taken.len() < DOWNLOADS.0 && bytes < DOWNLOADS.1)
+        {
+            if let Ok(StoredSegment { segment, options }) = next {
+                if batch.files.is_empty() && taken.is_empty() {
+                    batch.options.clone_from(options);
+                } else if batch.options != *options {
+                    break;
+                }
+                bytes += segment.data.bytes();
+            }
+            taken.extend(self.manifests.pop_front());
+        }
+        Ok(taken)
+    }
+
+    /// Adds the relay log `path` to the batch.
+    async fn convert(&self, mut batch: Batch, segment: Segment, path: PathBuf) -> Result<Batch> {
         if segment.end.version.parse::<Version>().is_ok_and(|version| version.series() > self.server.series()) {
             let (written, server) = (&segment.end.version, self.server);
             let message = format!("the archive is from MySQL {written}, but the image has {server}; use a newer image");
             return Err(Kind::InvalidSettings.error(message));
         }
-        let mut cutter = self.cutter.clone();
-        let converted = spawn_blocking(move || {
-            cutter.begin(&segment)?;
-            write_relay_log(&mut cutter, &from, &to)?;
-            cutter.end(&segment)?;
-            Ok::<_, Error>((cutter, fs::metadata(to)?.len()))
-        });
-        let (cutter, bytes) = converted.await?.map_err(|error| self.with_alternative(error))?;
-        self.cutter = cutter;
-        Ok(bytes)
+        let merges = self.merges;
+        spawn_blocking(move || batch.add(segment, path, merges).map(|()| batch)).await?
     }
 
     /// Adds to an error about damage how far the archive can be restored.
@@ -124,30 +184,20 @@ impl Replay {
     }
 }
 
-/// Stores the binary log of a segment as a file, and returns the manifest.
-async fn download(repository: &Repository, name: &str, path: &Path) -> Result<Segment> {
-    let (segment, path): (Segment, _) = (repository.require(&format::segment_manifest(name)).await?, path.to_owned());
-    let store = move |input: &mut dyn io::BufRead| io::copy(input, &mut File::create(path)?);
-    repository.read_blob(&format::segment_stem(name), &segment.data, |_| {}, store).await?;
-    Ok(segment)
+/// Returns the path of the segment from which a relay log is made.
+fn source(relay_log: &Path) -> PathBuf {
+    relay_log.with_added_extension("segment")
 }
 
-fn write_relay_log(cutter: &mut Cutter, from: &Path, to: &Path) -> Result<()> {
-    let malformed = |error: io::Error| Kind::RepositoryDamaged.error(format!("a segment is malformed: {error}"));
-    let mut reader = FileReader::new(BufReader::new(File::open(from)?)).map_err(malformed)?;
-    let (mut output, mut verdict) = (BufWriter::new(File::create(to)?), Verdict::Skip);
-    while let Some(piece) = reader.read().map_err(malformed)? {
-        match piece {
-            Piece::Format(format) => output.write_all(&format.relay_header("archive.000001"))?,
-            Piece::Event(event) => {
-                verdict = event.begins.map_or(Ok(verdict), |transaction| cutter.decide(&transaction))?;
-                match verdict {
-                    Verdict::Apply => output.write_all(&event.bytes)?,
-                    Verdict::Skip => {}
-                    Verdict::Stop => break,
-                }
-            }
-        }
-    }
-    Ok(output.flush()?)
+/// Stores the binary log of a segment as a file, and returns the manifest.
+async fn download(
+    repository: &Repository,
+    name: String,
+    stored: Result<StoredSegment>,
+    path: PathBuf,
+) -> Result<Segment> {
+    let segment = stored?.segment;
+    let store = move |input: &mut dyn io::BufRead| io::copy(input, &mut File::create(path)?);
+    repository.read_blob(&format::segment_stem(&name), &segment.data, |_| {}, store).await?;
+    Ok(segment)
 }

@@ -1,27 +1,26 @@
-//! Reads, writes, lists and deletes the objects below a prefix, with errors that name the object.
+//! Reads, writes and deletes the objects below a prefix, with errors that name the object.
 
-use std::{sync::Arc, time::Duration};
+mod client;
+mod listing;
+
+use std::sync::Arc;
 
 use baton_core::instances::protocol::Password;
-use futures::{
-    StreamExt, TryStreamExt,
-    future::ready,
-    stream::{self, BoxStream},
-};
-use object_store::{BackoffConfig, GetResult, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig, path::Path};
+use futures::{StreamExt, stream};
+use object_store::{Error as StoreError, ObjectStoreExt, PutPayload, path::Path};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+use self::client::Client;
+pub(crate) use self::listing::Pages;
 use crate::{
-    Error, Kind, Result,
-    format::{self, FORMAT, History},
+    Error, Kind, Progress, Result,
+    format::FORMAT,
     keys::Keys,
-    store::{Credentials, Location, short_message},
+    store::{Credentials, Location},
 };
 
 /// Maximum size of a manifest, in bytes. That of a backup of 5 TB is smaller.
 const MANIFEST_MAX: u64 = 64 << 20;
-/// Maximum number of histories that an error lists.
-const LISTED_MAX: usize = 8;
 
 /// Everything that is needed to open a repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,13 +35,30 @@ pub struct Settings {
     pub identity: Option<Password>,
 }
 
+impl Settings {
+    /// Checks whether both name the same objects and keys, whatever their credentials.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        (&self.location, &self.prefix, &self.identity) == (&other.location, &other.prefix, &other.identity)
+    }
+}
+
 /// A prefix in an object store: that of all histories, or that of one.
 #[derive(Debug, Clone)]
 pub struct Repository {
-    store: Arc<dyn ObjectStore>,
-    url: String,
+    client: Arc<Client>,
     root: String,
+    /// Where to report that a failed request is being repeated. `None` means that it fails.
+    patience: Option<Progress>,
     pub(crate) keys: Keys,
+}
+
+/// The effect of writing an object that may exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Overwrite {
+    Replaced,
+    /// The store may keep the old content as a version.
+    Versioned,
+    Refused,
 }
 
 impl Repository {
@@ -51,14 +67,9 @@ impl Repository {
     /// # Errors
     /// The settings, the credentials or the key are malformed.
     pub fn open(settings: &Settings) -> Result<Self> {
-        let backoff =
-            BackoffConfig { init_backoff: Duration::from_millis(200), max_backoff: Duration::from_secs(5), base: 3.0 };
-        let retry = RetryConfig { backoff, max_retries: 5, retry_timeout: Duration::from_secs(150) };
-        let url = settings.location.url();
-        let store = settings.location.open(settings.credentials.as_ref(), retry);
-        let store = store.map_err(|why| Kind::InvalidSettings.error(format!("failed to open {url}: {why}")))?;
+        let client = Arc::new(Client::new(settings)?);
         let keys = settings.identity.as_ref().map(|text| Keys::parse(&text.0)).transpose()?.unwrap_or_default();
-        Ok(Self { store, url, root: settings.prefix.clone(), keys })
+        Ok(Self { client, root: settings.prefix.clone(), patience: None, keys })
     }
 
     /// Returns the directory of one history.
@@ -67,61 +78,20 @@ impl Repository {
         Self { root: format!("{}/{id}", self.root), ..self.clone() }
     }
 
-    /// Returns the IDs of the histories that have a directory of backups.
-    ///
-    /// # Errors
-    /// A request fails.
-    pub async fn histories(&self) -> Result<Vec<String>> {
-        let mut found = Vec::new();
-        for id in self.directories("").await? {
-            if !self.history(&id).directories(format::BACKUPS).await?.is_empty() {
-                found.push(id);
-            }
-        }
-        found.sort();
-        Ok(found)
+    /// Returns a handle that repeats each failed request for an hour, so that an outage loses no work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn patient(&self, progress: &Progress) -> Self {
+        Self { patience: Some(progress.clone()), ..self.clone() }
     }
 
-    /// Returns the history `wanted`, or else the only one.
+    /// Makes all handles use the credentials of `settings`, if those are for this bucket.
     ///
     /// # Errors
-    /// There is no such history, or there are several and none is named.
-    pub async fn choose_history(&self, wanted: Option<&str>) -> Result<String> {
-        let (all, place) = (self.histories().await?, self.place(""));
-        let fitting: Vec<_> = all.iter().filter(|id| wanted.is_none_or(|wanted| wanted == *id)).collect();
-        if let [only] = fitting.as_slice() {
-            return Ok((*only).clone());
-        }
-        let mut listed = Vec::new();
-        for id in all.iter().take(LISTED_MAX) {
-            let history = self.history(id).read::<History>(format::HISTORY).await.ok().flatten();
-            listed.push(
-                history.map_or_else(|| id.clone(), |it| format!("{id} ({}, created {})", it.cluster, it.created)),
-            );
-        }
-        let listed = listed.join(", ") + if all.len() > LISTED_MAX { ", and more" } else { "" };
-        Err(Kind::TargetUnreachable.error(match wanted {
-            _ if all.is_empty() => format!("{place} has no backups; check the bucket and the prefix"),
-            Some(wanted) => format!("{place} has no backups of the history {wanted}; its histories are {listed}"),
-            None => format!("several clusters have backups in {place}; name one of these histories: {listed}"),
-        }))
-    }
-
-    /// Marks this directory as that of `history`, unless it already is.
-    ///
-    /// # Errors
-    /// A request fails, or the directory belongs to another cluster.
-    pub async fn claim(&self, history: &History) -> Result<()> {
-        match self.read::<History>(format::HISTORY).await {
-            Ok(Some(stored)) if stored.uid == history.uid => Ok(()),
-            Ok(Some(stored)) => Err(Kind::InvalidSettings.error(format!(
-                "{} belongs to the cluster {}; use another prefix",
-                self.place(""),
-                stored.cluster
-            ))),
-            Err(error) if error.kind != Kind::RepositoryDamaged => Err(error),
-            _ => self.write(format::HISTORY, history).await,
-        }
+    /// The credentials are malformed. The earlier ones then stay in use.
+    #[doc(hidden)]
+    pub fn renew(&self, settings: &Settings) -> Result<()> {
+        self.client.renew(settings)
     }
 
     fn path(&self, name: &str) -> Path {
@@ -130,11 +100,7 @@ impl Repository {
 
     /// Returns the URL of an object.
     pub(crate) fn place(&self, name: &str) -> String {
-        format!("{}/{}", self.url, self.path(name))
-    }
-
-    fn failed(&self, action: &str, name: &str, error: &object_store::Error) -> Error {
-        Kind::RepositoryUnavailable.error(format!("failed to {action} {}: {}", self.place(name), short_message(error)))
+        format!("{}/{}", self.client.location.url(), self.path(name))
     }
 
     pub(crate) fn damaged(&self, name: &str, why: &str) -> Error {
@@ -143,19 +109,47 @@ impl Repository {
 
     /// Downloads an object of at most `limit` bytes. Returns `None` if it does not exist.
     pub(crate) async fn get(&self, name: &str, limit: u64) -> Result<Option<Vec<u8>>> {
-        let found: GetResult = match self.store.get(&self.path(name)).await {
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            found => found.map_err(|error| self.failed("read", name, &error))?,
-        };
-        if found.meta.size > limit {
-            return Err(self.damaged(name, "is too large"));
-        }
-        Ok(Some(found.bytes().await.map_err(|error| self.failed("read", name, &error))?.into()))
+        let path = &self.path(name);
+        let found = self.attempt("read", name, |store| async move {
+            match store.get(path).await {
+                Ok(found) if found.meta.size > limit => Ok(Some(None)),
+                Ok(found) => Ok(Some(Some(found.bytes().await?.into()))),
+                Err(StoreError::NotFound { .. }) => Ok(None),
+                // S3 hides that an object is missing from an account that may list only a prefix.
+                Err(StoreError::PermissionDenied { .. }) if listing::lacks(&*store, path).await => Ok(None),
+                Err(error) => Err(error),
+            }
+        });
+        found.await?.map(|content| content.ok_or_else(|| self.damaged(name, "is too large"))).transpose()
     }
 
+    /// Writes a new object.
     pub(crate) async fn put(&self, name: &str, content: impl Into<PutPayload>) -> Result<()> {
-        let stored = self.store.put(&self.path(name), content.into()).await;
-        stored.map(drop).map_err(|error| self.failed("write", name, &error))
+        let (path, content) = (&self.path(name), &content.into());
+        let put = self.attempt("write", name, |store| async move {
+            let Err(error) = store.put(path, content.clone()).await else { return Ok(()) };
+            // A store with a retention policy refuses to repeat a write whose response was lost.
+            let stored = async { store.get(path).await.ok()?.bytes().await.ok() };
+            let done = is_refusal(&error) && stored.await.is_some_and(|it| it.iter().eq(content.iter().flatten()));
+            if done { Ok(()) } else { Err(error) }
+        });
+        put.await
+    }
+
+    /// Writes a manifest over its last version.
+    pub(crate) async fn overwrite(&self, name: &str, manifest: &impl Serialize) -> Result<Overwrite> {
+        let (path, content) = (&self.path(name), &PutPayload::from(encode(manifest)?));
+        let put = self.attempt("write", name, |store| async move {
+            match store.put(path, content.clone()).await {
+                Ok(stored) if stored.version.as_ref().is_some_and(|it| !["", "null"].contains(&it.as_str())) => {
+                    Ok(Overwrite::Versioned)
+                }
+                Ok(_) => Ok(Overwrite::Replaced),
+                Err(error) if is_refusal(&error) => Ok(Overwrite::Refused),
+                Err(error) => Err(error),
+            }
+        });
+        put.await
     }
 
     /// Reads a manifest. Returns `None` if it does not exist.
@@ -181,38 +175,50 @@ impl Repository {
     }
 
     pub(crate) async fn write(&self, name: &str, manifest: &impl Serialize) -> Result<()> {
-        self.put(name, serde_json::to_vec_pretty(manifest).map_err(std::io::Error::other)?).await
+        self.put(name, encode(manifest)?).await
     }
 
-    /// Lists the names, relative to `directory`, and the sizes of all objects below it.
-    pub(crate) fn list<'a>(&'a self, directory: &'a str) -> BoxStream<'a, Result<(String, u64)>> {
-        let start = format!("{}/", self.path(directory));
-        let objects = self.store.list(Some(&self.path(directory)));
-        let objects = objects.map_err(move |error| self.failed("list", directory, &error));
-        let relative = move |object: object_store::ObjectMeta| {
-            ready(Ok(object.location.as_ref().strip_prefix(&start).map(|name| (name.to_owned(), object.size))))
-        };
-        objects.try_filter_map(relative).boxed()
+    /// Deletes objects of one directory, and stops at the first failure.
+    pub(crate) async fn delete(&self, directory: &str, names: impl IntoIterator<Item = String>) -> Result<()> {
+        let paths = &Vec::from_iter(names.into_iter().map(|name| self.path(&format!("{directory}/{name}"))));
+        let deleted = self.attempt("delete from", directory, |store| async move {
+            let mut results = store.delete_stream(stream::iter(paths.clone()).map(Ok).boxed());
+            while let Some(result) = results.next().await {
+                match result {
+                    Ok(_) | Err(StoreError::NotFound { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        });
+        deleted.await
     }
 
-    async fn directories(&self, directory: &str) -> Result<Vec<String>> {
-        let listed = self.store.list_with_delimiter(Some(&self.path(directory))).await;
-        let listed = listed.map_err(|error| self.failed("list", directory, &error))?;
-        Ok(listed.common_prefixes.iter().filter_map(|path| Some(path.filename()?.to_owned())).collect())
-    }
-
-    /// Deletes the objects below `directory` whose relative names `selects` accepts.
-    pub(crate) async fn delete(&self, directory: &str, selects: impl Fn(&str) -> bool) -> Result<()> {
-        let path =
-            |(name, _): (String, u64)| ready(Ok(selects(&name).then(|| self.path(&format!("{directory}/{name}")))));
-        let paths: Vec<Path> = self.list(directory).try_filter_map(path).try_collect().await?;
-        let mut results = self.store.delete_stream(stream::iter(paths).map(Ok).boxed());
-        while let Some(result) = results.next().await {
-            match result {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.failed("delete from", directory, &error)),
+    /// Deletes the objects of a directory whose names come after `after`, for as long as `selects` accepts them.
+    pub(crate) async fn delete_while(
+        &self,
+        directory: &str,
+        after: &str,
+        selects: impl Fn(&str) -> bool,
+    ) -> Result<()> {
+        let mut pages = self.pages(directory, after);
+        while let Some(page) = pages.next().await? {
+            let (listed, names) = (page.len(), page.into_iter().map(|(name, _)| name));
+            let selected = Vec::from_iter(names.take_while(|name| selects(name)));
+            let ends = selected.len() < listed;
+            self.delete(directory, selected).await?;
+            if ends {
+                break;
             }
         }
         Ok(())
     }
+}
+
+fn encode(manifest: &impl Serialize) -> Result<Vec<u8>> {
+    Ok(serde_json::to_vec_pretty(manifest).map_err(std::io::Error::other)?)
+}
+
+fn is_refusal(error: &StoreError) -> bool {
+    matches!(error, StoreError::PermissionDenied { .. } | StoreError::AlreadyExists { .. })
 }

@@ -4,7 +4,7 @@ use baton_core::model::gtid::GtidSet;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Reach};
 
 /// The rules of `spec.backup.retention`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +40,15 @@ impl Retention {
         let base = earlier.max_by_key(|reach| (reach.range.map(|range| range.until), reach.backup.time));
         let counted = reaches.iter().rev().take(self.min_backups.max(1));
         let oldest = base.into_iter().chain(counted).map(|reach| reach.backup.time).fold(start, Timestamp::min);
+        // The times before a loss need a backup that has the lost transactions.
+        let covers = |reach: &&Reach<'_>| reach.range.is_some_and(|range| (range.from..=range.until).contains(&start));
+        let base_of = |earlier: Catalog| earlier.reaches().iter().rfind(covers).map(|reach| reach.backup.time);
+        let intact = catalog.backups.iter().rev().filter(|entry| catalog.flaw(entry).is_none()).take(self.min_backups);
+        let oldest = catalog
+            .before_losses()
+            .filter_map(base_of)
+            .chain(intact.map(|it| it.manifest.time))
+            .fold(oldest, Timestamp::min);
 
         let (kept, old): (Vec<_>, Vec<_>) =
             catalog.backups.iter().map(|entry| &entry.manifest).partition(|backup| backup.time >= oldest);

@@ -1,6 +1,6 @@
-//! Recognizes the statements that delete all rows of a database, a table or a partition.
+//! Recognizes what a statement in a binary log does to tables, to scheduled events and to files.
 
-use std::iter::Peekable;
+use std::{collections::BTreeMap, iter::Peekable};
 
 /// A database or a table that a statement empties.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,8 +11,12 @@ pub(crate) struct Affected {
 }
 
 impl Affected {
+    pub(crate) fn table(database: &str, table: &str) -> Self {
+        Self { database: database.to_owned(), table: Some(table.to_owned()) }
+    }
+
     /// Checks whether the statement can have affected `name`, which is `DATABASE.TABLE`, a table or a database.
-    pub(super) fn matches(&self, name: &str) -> bool {
+    pub(crate) fn matches(&self, name: &str) -> bool {
         let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         let is_table = |wanted: &str| self.table.as_ref().is_none_or(|table| same(table, wanted));
         match name.split_once('.') {
@@ -46,6 +50,75 @@ pub(crate) fn affected(default: &str, text: &str) -> Vec<Affected> {
     all
 }
 
+/// Checks whether a statement can have changed the definition or the rows of `name`, as [`Affected::matches`] takes it.
+pub(crate) fn may_change(default: &str, text: &str, name: &str) -> bool {
+    let mut parser = Parser { tokens: Tokens(text).peekable(), default };
+    let defines = parser.skip_any(&["CREATE", "ALTER", "DROP", "RENAME"]);
+    while parser.skip_any(&["UNIQUE", "FULLTEXT", "SPATIAL"]) {}
+    let concerns_tables = match defines {
+        true => parser.skip_any(&["TABLE", "TABLES", "INDEX"]),
+        false => parser.skip_any(&["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]),
+    };
+    while concerns_tables && let Some(table) = parser.table() {
+        if table.matches(name) {
+            return true;
+        }
+    }
+    affected(default, text).iter().any(|it| it.matches(name))
+}
+
+/// Checks whether a statement needs a directory or a keyring that a restored server lacks.
+pub(crate) fn needs_its_host(text: &str) -> bool {
+    let mut parser = Parser { tokens: Tokens(text).peekable(), default: "" };
+    let defines = parser.skip_any(&["CREATE", "ALTER"]);
+    parser.skip("UNDO");
+    if !defines || !parser.skip_any(&["TABLE", "TABLESPACE"]) {
+        return false;
+    }
+    while let Some(word) = parser.tokens.next() {
+        let is = |keyword: &str| !word.quoted && word.text.eq_ignore_ascii_case(keyword);
+        if is("DIRECTORY") || is("DATAFILE") || is("ENCRYPTION") {
+            parser.skip("=");
+            let value = parser.tokens.next_if(|value| value.quoted).map(|value| value.text).unwrap_or_default();
+            if if is("ENCRYPTION") { value.eq_ignore_ascii_case("Y") } else { value.starts_with('/') } {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// The database and the name of a scheduled event. Event names ignore case.
+pub(crate) type EventName = (String, String);
+
+/// Updates `enabled`, which says whether each scheduled event runs. An applier disables every event that it creates or alters.
+pub(crate) fn track_event(default: &str, text: &str, enabled: &mut BTreeMap<EventName, bool>) -> Option<()> {
+    let mut parser = Parser { tokens: Tokens(text).peekable(), default };
+    let (creates, drops) = (parser.skip("CREATE"), parser.skip("DROP"));
+    (creates || drops || parser.skip("ALTER")).then_some(())?;
+    if parser.skip("DEFINER") {
+        parser.tokens.nth(3);
+    }
+    parser.skip("EVENT").then_some(())?;
+    let optional = parser.skip("IF") && parser.skip("NOT");
+    parser.skip("EXISTS");
+    let mut name = parser.event()?;
+    let known = enabled.remove(&name).filter(|_| !drops);
+    let mut state = if creates { Some(true) } else { known };
+    while !drops && !parser.skip("DO") {
+        if parser.skip("RENAME") && parser.skip("TO") {
+            name = parser.event()?;
+        } else if parser.skip("ENABLE") {
+            state = Some(true);
+        } else if parser.skip("DISABLE") {
+            state = Some(false);
+        } else if parser.tokens.next().is_none() {
+            break;
+        }
+    }
+    enabled.insert(name, known.filter(|_| optional).or(state)?).map(drop)
+}
+
 struct Parser<'a> {
     tokens: Peekable<Tokens<'a>>,
     default: &'a str,
@@ -55,6 +128,14 @@ impl Parser<'_> {
     /// Consumes the next token if it is this keyword or punctuation.
     fn skip(&mut self, word: &str) -> bool {
         self.tokens.next_if(|token| !token.quoted && token.text.eq_ignore_ascii_case(word)).is_some()
+    }
+
+    fn skip_any(&mut self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.skip(word))
+    }
+
+    fn event(&mut self) -> Option<EventName> {
+        self.table().and_then(|it| Some((it.database, it.table?.to_lowercase())))
     }
 
     fn database(&mut self) -> Option<Affected> {
@@ -75,7 +156,7 @@ struct Token {
     quoted: bool,
 }
 
-/// The words, quoted names and punctuation of the remaining text.
+/// The words, quoted names, strings and punctuation of the remaining text.
 struct Tokens<'a>(&'a str);
 
 impl Tokens<'_> {
@@ -100,7 +181,7 @@ impl Iterator for Tokens<'_> {
     fn next(&mut self) -> Option<Token> {
         self.skip_comments();
         let first = self.0.chars().next()?;
-        if let '`' | '"' = first {
+        if let '`' | '"' | '\'' = first {
             // A doubled quote is a part of the name.
             let mut pieces = Vec::new();
             while let Some((piece, rest)) = self.0.strip_prefix(first).and_then(|text| text.split_once(first)) {
@@ -140,6 +221,56 @@ mod tests {
             let name = |it: &Affected| format!("{}.{}", it.database, it.table.as_deref().unwrap_or("*"));
             assert_eq!(Vec::from_iter(affected("app", text).iter().map(name)).join(" "), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn changes_of_a_table_are_recognized_but_accounts_are_never_shown() {
+        for text in [
+            "ALTER TABLE orders DROP COLUMN a",
+            "RENAME TABLE a TO b, c TO app.orders",
+            "DROP DATABASE app",
+            "CREATE UNIQUE INDEX i ON `orders` (a)",
+            "UPDATE orders SET a = 1",
+        ] {
+            assert!(may_change("app", text, "app.orders"), "{text}");
+        }
+        for text in ["CREATE USER orders IDENTIFIED BY 'x'", "ALTER TABLE other.orders FORCE", "BEGIN"] {
+            assert!(!may_change("app", text, "app.orders"), "{text}");
+        }
+    }
+
+    #[test]
+    fn files_outside_the_data_directory_and_keyrings_are_recognized() {
+        for text in [
+            "CREATE TABLE t (a INT) DATA DIRECTORY = '/ssd'",
+            "CREATE TABLESPACE s ADD DATAFILE '/ssd/s.ibd'",
+            "alter table t encryption 'y'",
+        ] {
+            assert!(needs_its_host(text), "{text}");
+        }
+        for text in
+            ["CREATE TABLESPACE s ADD DATAFILE 's.ibd'", "CREATE TABLE t (directory TEXT COMMENT '/x') ENCRYPTION='N'"]
+        {
+            assert!(!needs_its_host(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn events_keep_the_status_that_the_primary_gave_them() {
+        let mut enabled =
+            BTreeMap::from([(("app".into(), "old".into()), false), (("app".into(), "gone".into()), true)]);
+        for text in [
+            "CREATE DEFINER=`a`@`%` EVENT `Runs` ON SCHEDULE EVERY 1 DAY COMMENT 'DISABLE' DO ALTER EVENT x DISABLE",
+            "/*!50106 CREATE*/ /*!50117 DEFINER=`a`@`%`*/ /*!50106 EVENT b.off ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1 */",
+            "CREATE DEFINER=`a`@`%` EVENT IF NOT EXISTS old ON SCHEDULE EVERY 1 DAY DO DO 1",
+            "ALTER EVENT old RENAME TO new",
+            "DROP EVENT IF EXISTS gone",
+            "ALTER EVENT unknown COMMENT 'x'",
+        ] {
+            track_event("app", text, &mut enabled);
+        }
+        let all = Vec::from_iter(enabled.iter().map(|((database, name), on)| format!("{database}.{name} {on}")));
+        assert_eq!(all, ["app.new false", "app.runs true", "b.off false"]);
     }
 
     #[test]

@@ -1,19 +1,20 @@
 //! Creates the client of an object store.
 
-use std::{collections::BTreeMap, error::Error as _, path::PathBuf, sync::Arc, time::Duration};
+mod transport;
+
+use std::{collections::BTreeMap, error::Error as _, path::PathBuf, sync::Arc};
 
 use baton_core::instances::protocol::Password;
 use object_store::{
-    Certificate, ClientOptions, ObjectStore, RetryConfig,
-    aws::AmazonS3Builder,
+    ObjectStore, RetryConfig,
+    aws::{AmazonS3Builder, Checksum},
     azure::{AzureConfigKey, MicrosoftAzureBuilder},
     gcp::GoogleCloudStorageBuilder,
     local::LocalFileSystem,
 };
 use serde::{Deserialize, Serialize};
 
-/// Timeout of one request, which transfers at most one part.
-const REQUEST: Duration = Duration::from_secs(120);
+use self::transport::Transport;
 
 /// The keys of a bucket's Secret that Baton reads.
 pub const SECRET_KEYS: [&str; 7] = [
@@ -52,6 +53,16 @@ pub enum Location {
     },
     /// An existing directory.
     Directory(PathBuf),
+    /// Another location, which is reached at another URL or through a proxy.
+    #[doc(hidden)]
+    Routed {
+        /// The bucket.
+        to: Box<Location>,
+        /// URL of Google Cloud Storage or of the Azure storage account.
+        endpoint: Option<String>,
+        /// URL of an HTTP proxy.
+        proxy: Option<String>,
+    },
 }
 
 impl Location {
@@ -63,6 +74,7 @@ impl Location {
             Self::Gcs(bucket) => format!("gs://{bucket}"),
             Self::Azure { account, container } => format!("az://{account}/{container}"),
             Self::Directory(path) => path.display().to_string(),
+            Self::Routed { to, .. } => to.url(),
         }
     }
 
@@ -72,44 +84,60 @@ impl Location {
     /// # Errors
     /// The settings or credentials are malformed.
     pub fn open(&self, credentials: Option<&Credentials>, retry: RetryConfig) -> Result<Arc<dyn ObjectStore>, String> {
+        self.client(credentials, retry, false)
+    }
+
+    /// Like [`Location::open`]. With `checksums`, each upload to S3 states its SHA-256.
+    pub(crate) fn client(
+        &self,
+        credentials: Option<&Credentials>,
+        retry: RetryConfig,
+        checksums: bool,
+    ) -> Result<Arc<dyn ObjectStore>, String> {
         // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
         drop(rustls::crypto::ring::default_provider().install_default());
-        let client = self.client_options(credentials)?;
-        let built: object_store::Result<Arc<dyn ObjectStore>> = match self {
+        let (place, route, proxy) = match self {
+            Self::Routed { to, endpoint, proxy } => (&**to, endpoint.as_ref(), proxy.as_deref()),
+            direct => (direct, None, None),
+        };
+        let ca = credentials.and_then(|all| all.get("ca.crt")).map(|pem| pem.0.as_str());
+        let transport = || Transport::new(ca, proxy);
+        let built: object_store::Result<Arc<dyn ObjectStore>> = match place {
             Self::S3 { bucket, endpoint, region } => {
                 let mut builder = s3(credentials)?.with_bucket_name(bucket);
                 builder = endpoint.iter().fold(builder, AmazonS3Builder::with_endpoint);
                 builder = region.iter().fold(builder, AmazonS3Builder::with_region);
-                builder.with_client_options(client).with_retry(retry).build().map(shared)
+                if checksums {
+                    builder = builder.with_checksum_algorithm(Checksum::SHA256);
+                }
+                builder.with_http_connector(transport()?).with_retry(retry).build().map(shared)
             }
-            Self::Gcs(bucket) => gcs(credentials)?
-                .with_bucket_name(bucket)
-                .with_client_options(client)
-                .with_retry(retry)
-                .build()
-                .map(shared),
+            Self::Gcs(bucket) => {
+                let builder = gcs(credentials)?.with_bucket_name(bucket);
+                let builder = route.into_iter().fold(builder, |builder, url| builder.with_base_url(url));
+                builder.with_http_connector(transport()?).with_retry(retry).build().map(shared)
+            }
             Self::Azure { account, container } => {
                 let builder = azure(credentials)?.with_account(account).with_container_name(container);
-                builder.with_client_options(client).with_retry(retry).build().map(shared)
+                let builder = route.into_iter().cloned().fold(builder, MicrosoftAzureBuilder::with_endpoint);
+                builder.with_http_connector(transport()?).with_retry(retry).build().map(shared)
             }
             Self::Directory(path) => LocalFileSystem::new_with_prefix(path)
                 .map(|store| shared(store.with_fsync(true).with_automatic_cleanup(true))),
+            Self::Routed { .. } => return Err("its location has two routes".to_owned()),
         };
         built.map_err(|error| short_message(&error))
     }
 
-    fn client_options(&self, credentials: Option<&Credentials>) -> Result<ClientOptions, String> {
-        let http = matches!(self, Self::S3 { endpoint: Some(endpoint), .. } if endpoint.starts_with("http://"));
-        let client = ClientOptions::new().with_timeout(REQUEST).with_allow_http(http);
-        let Some(Password(pem)) = credentials.and_then(|all| all.get("ca.crt")) else {
-            // An image without CA certificates can still use plain HTTP. Workload identity needs HTTPS.
-            return Ok(client.with_no_system_certificates(http && credentials.is_some()));
-        };
-        let found = Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default();
-        if found.is_empty() {
-            return Err("key ca.crt of the bucket's Secret contains no PEM certificate".to_owned());
+    /// Adds the endpoint of Google Cloud Storage or Azure, and an HTTP proxy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn routed(self, endpoint: Option<String>, proxy: Option<String>) -> Self {
+        if matches!(self, Self::Directory(_)) || endpoint.is_none() && proxy.is_none() {
+            return self;
         }
-        Ok(found.into_iter().fold(client, ClientOptions::with_root_certificate).with_no_system_certificates(true))
+        let endpoint = endpoint.map(|url| url.trim_end_matches('/').to_owned());
+        Self::Routed { to: Box::new(self), endpoint, proxy }
     }
 }
 
@@ -171,7 +199,14 @@ pub fn short_message(error: &object_store::Error) -> String {
             .replace("&quot;", "\"");
     }
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    causes.last().map_or(text, ToString::to_string)
+    match causes.last().map_or(text, ToString::to_string) {
+        cause if ["UnknownIssuer", "CaUsedAsEndEntity", "BadSignature"].iter().any(|name| cause.contains(name)) => {
+            "the server's certificate is not from a known CA; put the CA's certificate, or the server's own, in the key \
+             ca.crt of the bucket's Secret"
+                .to_owned()
+        }
+        cause => cause,
+    }
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::format::{Backup, Blob, FORMAT, Position};
 const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
 /// Returns a set of the one server, such as `1-5:8`.
-fn set(intervals: &str) -> GtidSet {
+pub(crate) fn set(intervals: &str) -> GtidSet {
     format!("{UUID}:{intervals}").parse().unwrap()
 }
 
@@ -20,7 +20,7 @@ fn at(second: i64) -> Timestamp {
 }
 
 /// Returns a backup whose ID is `b` and its time.
-fn backup(second: i64, gtids: &str) -> Backup {
+pub(crate) fn backup(second: i64, gtids: &str) -> Backup {
     Backup {
         format: FORMAT,
         id: format!("b{second:03}"),

@@ -6,9 +6,14 @@
 //! "GTID_EVENT" in the MariaDB documentation.
 
 pub(crate) mod authorship;
+#[doc(hidden)]
+pub mod changes;
+mod dump;
 #[cfg(any(test, feature = "testing"))]
 pub mod file;
 pub mod follow;
+#[doc(hidden)]
+pub mod merge;
 pub mod transactions;
 
 use std::{collections::BTreeMap, fmt::Write as _, io, panic::AssertUnwindSafe, time::Duration};
@@ -48,6 +53,8 @@ mod kind {
     pub(super) const ROWS_QUERY: u8 = 29;
     pub(super) const WRITE_ROWS: u8 = 30;
     pub(super) const UPDATE_ROWS: u8 = 31;
+    pub(super) const DELETE_ROWS: u8 = 32;
+    pub(super) const PARTIAL_UPDATE_ROWS: u8 = 39;
     pub(super) const HEARTBEATS: [u8; 2] = [27, 41];
     pub(super) const GTID: u8 = 33;
     pub(super) const ANONYMOUS: u8 = 34;

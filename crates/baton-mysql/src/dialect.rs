@@ -9,7 +9,8 @@ pub mod canary;
 pub mod change;
 pub mod clone;
 pub mod errant;
-pub(crate) mod events;
+#[doc(hidden)]
+pub mod events;
 pub(crate) mod own;
 pub mod probe;
 pub mod promotion;

@@ -46,6 +46,8 @@ mod rows;
 pub mod session;
 pub mod statement;
 pub mod survey;
+#[doc(hidden)]
+pub mod unlogged;
 pub mod watch;
 
 #[doc(hidden)]

@@ -31,8 +31,6 @@ use baton_core::{
 
 /// Maximum packet size, in bytes.
 const PACKET_MAX: usize = 16 * 1024 * 1024;
-/// Largest packet that MySQL sends to a reader of its binary log, in bytes.
-const EVENT_MAX: usize = 1 << 30;
 /// Longest row in the result of a user-defined query, in bytes. The driver refuses a longer one when it reads the
 /// packet header.
 const USER_ROW_MAX: usize = 64 * 1024;
@@ -125,11 +123,6 @@ impl Session {
         budget_ms: u64,
     ) -> Result<Self, SessionError> {
         Self::open(addr, options, known, program, PACKET_MAX, budget_ms).await
-    }
-
-    /// Connects for reading binary log events of any size.
-    pub(super) async fn connect_for_large_events(addr: &ServerAddr, options: &Options) -> Result<Self, SessionError> {
-        Self::open(addr, options, &ConnectionHints::default(), "baton/archive", EVENT_MAX, options.connect_ms).await
     }
 
     /// Connects for [`Session::user_query`], with the row size limit of user-defined queries.
@@ -504,7 +497,11 @@ fn ms(duration: Duration) -> u64 {
 }
 
 /// Resolves a host to those of its IP addresses that `networks` allows. An IP address is returned as it is.
-async fn resolve(addr: &ServerAddr, networks: &Networks, limit: Duration) -> Result<Vec<IpAddr>, SessionError> {
+pub(crate) async fn resolve(
+    addr: &ServerAddr,
+    networks: &Networks,
+    limit: Duration,
+) -> Result<Vec<IpAddr>, SessionError> {
     if let Ok(ip) = addr.host().parse() {
         return Ok(vec![ip]);
     }

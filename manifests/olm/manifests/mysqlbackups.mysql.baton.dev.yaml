@@ -56,6 +56,30 @@ spec:
                 default: false
                 description: "If true, retention never deletes this backup. Default: false."
                 type: boolean
+              testOnly:
+                description: |-
+                  If set, Baton makes no backup, and tests the restore of this moment. {} means the end of the archive. A backup is
+                  also compared with the one before it and the archive.
+                properties:
+                  backup:
+                    description: ID of a backup, or the name that its MysqlBackup had.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  beforeGtid:
+                    description: GTID of the first transaction to leave out, as UUID:NUMBER.
+                    maxLength: 100
+                    minLength: 38
+                    type: string
+                  time:
+                    description: Time in RFC 3339 format, for example 2027-01-05T09:30:00Z.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: at most one of time, beforeGtid and backup can be set
+                  rule: "[has(self.time), has(self.beforeGtid), has(self.backup)].filter(x, x).size() <= 1"
               timeout:
                 default: 24h
                 description: "Time after which the backup fails if it is still running. Default: 24h."
@@ -75,7 +99,7 @@ spec:
                 default: Start
                 description: |-
                   Start (default): a server must start from the copy, and the uploaded objects are read back. Restore: Baton also
-                  downloads the backup, runs CHECK TABLE on every table and replays the archive.
+                  downloads the backup, runs CHECK TABLE on every table, and compares it with the backup before and the archive.
                 enum:
                 - Start
                 - Restore
@@ -183,7 +207,7 @@ spec:
                 format: date-time
                 type: string
               test:
-                description: Result of the restore test, with spec.verify Restore.
+                description: Result of the restore test, with spec.verify Restore or spec.testOnly.
                 properties:
                   message:
                     description: Extent of the test, or the reason why it failed.
@@ -203,6 +227,9 @@ spec:
                 - result
                 - time
                 type: object
+              testOnly:
+                description: True if this object only tests a restore, and makes no backup.
+                type: boolean
             type: object
         required:
         - spec

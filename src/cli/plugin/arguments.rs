@@ -3,14 +3,13 @@
 mod backups;
 mod instances;
 mod operator;
-mod time;
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::operator::Simulate;
 use self::{
-    backups::{Backup, FindDrop, Restore},
+    backups::{Backup, Restore, TestRestore},
     instances::{Load, Restart, Rollout, Sql},
     operator::{Logs, Recover, Report, Topology},
 };
@@ -76,7 +75,29 @@ pub(super) enum Command {
     /// Create a new cluster from a cluster's backups, and print the progress.
     Restore(Restore),
     /// Find the archived transactions that dropped or truncated a table, newest first. Requires kubectl.
-    FindDrop(FindDrop),
+    FindDrop {
+        /// Name of the MysqlCluster.
+        cluster: String,
+        #[command(flatten)]
+        search: crate::cli::repository::Drops,
+    },
+    /// Find the archived transactions that changed a table, with their row counts, newest first. Requires kubectl.
+    FindChanges {
+        /// Name of the MysqlCluster.
+        cluster: String,
+        #[command(flatten)]
+        search: crate::cli::repository::Changes,
+    },
+    /// Test the restore of a backup or a time in a Job, and print the progress.
+    TestRestore(TestRestore),
+    /// List, verify or delete what a cluster's repository holds. Requires kubectl.
+    Repository {
+        /// Name of the MysqlCluster.
+        cluster: String,
+        /// The arguments of baton repository: list, verify or delete, each with --help.
+        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Suspend all automatic actions for a cluster, including failover.
     Pause(Pause),
     /// Resume automatic actions for a paused cluster.
@@ -214,7 +235,7 @@ pub(super) struct Switchover {
     #[arg(long, value_name = "DURATION")]
     max_write_block: Option<Duration>,
     /// Earliest start time in RFC 3339 format, for example 2026-12-24T02:00:00+01:00.
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = crate::cli::time::parse)]
     not_before: Option<Timestamp>,
     #[command(flatten)]
     progress: FollowFlags,

@@ -9,7 +9,8 @@ use crate::{api::common::Truth, k8s::conditions::DesiredCondition};
 
 /// Time for which a failure of the archiver must last before the status shows it.
 const GRACE: Duration = Duration::from_secs(10);
-/// The same for an archiver that does not respond, because its pod may be starting.
+/// The same for an archiver that does not respond, because its pod may be starting, and for a primary that may still be
+/// shutting down.
 const START_GRACE: Duration = Duration::from_secs(45);
 
 #[derive(Debug, Default)]
@@ -32,7 +33,7 @@ impl Debounce {
         self.failing_since.get_or_insert(now);
         let grace = match archiving.reason.as_str() {
             status::GAP => Duration::ZERO,
-            archiver::UNAVAILABLE => START_GRACE,
+            archiver::UNAVAILABLE | status::INCOMPLETE => START_GRACE,
             _ => GRACE,
         };
         (failed_for.unwrap_or_default() >= grace).then_some(archiving)

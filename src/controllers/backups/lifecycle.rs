@@ -72,20 +72,21 @@ pub(super) async fn write(
     Box::pin(call("write the status of the MysqlBackup", api.replace_status(&name, &params, &object))).await.map(drop)
 }
 
-/// Acts on a summary that was made after the last backup had finished.
+/// Acts on a summary that was made after the last backup had finished. With `postpones`, no backup starts.
 pub(super) async fn follow(
     client: &Client,
     cluster: &MysqlCluster,
     objects: &Objects,
     summary: &Summary,
+    postpones: bool,
 ) -> Result<(), CallError> {
-    let finished = objects.finished(&history_id(cluster));
+    let finished = objects.attempted(&history_id(cluster));
     let failed: Vec<_> = finished.iter().filter(|(it, _)| phase(it) == BackupPhase::Failed && is_own(it)).collect();
     for (backup, _) in failed.iter().rev().skip(FAILURES_KEPT) {
         delete(client, backup).await?;
     }
     for (backup, status) in finished.iter().filter(|(it, _)| phase(it) == BackupPhase::Succeeded) {
-        if summary.backups.iter().any(|stored| Some(&stored.id) == status.id.as_ref()) {
+        if summary.partial || summary.backups.iter().any(|stored| Some(&stored.id) == status.id.as_ref()) {
             continue;
         }
         let message = "the backup is no longer in the cluster's repository".to_owned();
@@ -101,7 +102,7 @@ pub(super) async fn follow(
         let pause = if last.phase == BackupPhase::Failed { RETRY_AFTER } else { REPEAT_AFTER };
         last.completion_time.as_ref().is_none_or(|time| Timestamp::now().duration_since(time.0) >= pause)
     });
-    if summary.need.is_some() && objects.queue().is_empty() && rested {
+    if summary.need.is_some() && objects.queue().is_empty() && rested && !postpones {
         let (cluster_name, hash) =
             (cluster.name_any(), digest(&json!([cluster.uid(), summary.revision, summary.backups])));
         let metadata = pods::metadata(format!("{cluster_name}-auto-{hash}"), &cluster_name, cluster);

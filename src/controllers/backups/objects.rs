@@ -46,6 +46,11 @@ impl Objects {
         queue
     }
 
+    /// Returns the finished backups of a history, without those that were only tests.
+    pub(super) fn attempted(&self, history: &str) -> Vec<(&MysqlBackup, &MysqlBackupStatus)> {
+        self.finished(history).into_iter().filter(|(_, status)| !status.test_only).collect()
+    }
+
     /// Returns the finished backups of a history, oldest first. An earlier cluster with the same name had another one.
     pub(super) fn finished(&self, history: &str) -> Vec<(&MysqlBackup, &MysqlBackupStatus)> {
         let finished = self.backups().filter(|it| is_finished(it)).filter_map(|it| Some((it, it.status.as_ref()?)));

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec},
-        batch::v1::{Job, JobSpec},
+        batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule},
         core::v1::{
             Container, ContainerPort, EphemeralVolumeSource, LocalObjectReference, PersistentVolumeClaimSpec,
             PersistentVolumeClaimTemplate, PodSecurityContext, PodSpec, PodTemplateSpec, Volume,
@@ -18,6 +19,7 @@ use k8s_openapi::{
     },
 };
 use kube::{Resource, ResourceExt};
+use serde_json::json;
 
 use super::repository;
 use crate::{
@@ -31,9 +33,9 @@ use crate::{
         },
         quantity::Quantity,
     },
-    backup::protocol::Sources,
+    backup::{plan::Target, protocol::Sources},
     controllers::instances::{InstanceSettings, containers},
-    core::instances::protocol::CONTROL_PORT,
+    core::instances::{protocol::CONTROL_PORT, settings},
     k8s::jobs::{
         self,
         options::PodOptions,
@@ -49,6 +51,10 @@ pub(super) const ARCHIVER: &str = "archiver";
 const RETRIES: i32 = 2;
 /// Time for which a failed Job keeps its logs and its volume, in seconds.
 const KEEP_S: i32 = 3600;
+/// Time before a Job's deadline at which its test gives up.
+const REPORT_TIME: SignedDuration = SignedDuration::from_secs(20);
+/// Time in which the archiver can upload the last transactions of a cluster that is deleted, in seconds.
+const ARCHIVER_GRACE_S: i64 = 60;
 
 /// The inputs of both kinds of pod.
 pub(super) struct Builder<'a> {
@@ -87,6 +93,20 @@ pub(super) fn is_owned(object: &impl ResourceExt, owner: &impl ResourceExt) -> b
     object.owner_references().iter().any(|reference| Some(&reference.uid) == owner.meta().uid.as_ref())
 }
 
+/// Returns the policy by which an eviction uses up no attempt.
+fn ignore_evictions() -> PodFailurePolicy {
+    let evicted = PodFailurePolicyOnPodConditionsPattern {
+        type_: "DisruptionTarget".to_owned(),
+        status: Some("True".to_owned()),
+    };
+    let rule = PodFailurePolicyRule {
+        action: "Ignore".to_owned(),
+        on_pod_conditions: Some(vec![evicted]),
+        on_exit_codes: None,
+    };
+    PodFailurePolicy { rules: vec![rule] }
+}
+
 impl Builder<'_> {
     pub(super) fn archiver(&self) -> Deployment {
         let amounts =
@@ -106,7 +126,8 @@ impl Builder<'_> {
             volume_mounts: Some(vec![mount("spool", "/var/spool/baton", true), mount("tmp", "/tmp", true)]),
             ..Container::default()
         };
-        let template = self.template(ARCHIVER, container, vec![containers::empty_dir("spool"), tmp()]);
+        let mut template = self.template(ARCHIVER, container, vec![containers::empty_dir("spool"), tmp()]);
+        template.spec.get_or_insert_default().termination_grace_period_seconds = Some(ARCHIVER_GRACE_S);
         let selector = LabelSelector { match_labels: Some(self.labels(ARCHIVER)), match_expressions: None };
         let spec = DeploymentSpec {
             replicas: Some(1),
@@ -119,7 +140,14 @@ impl Builder<'_> {
         Deployment { metadata: metadata(archiver_name(&name), &name, self.cluster), spec, status: None }
     }
 
-    pub(super) fn job(&self, backup: &MysqlBackup, sources: &Sources) -> Job {
+    /// With `test_only`, the Job makes no backup.
+    pub(super) fn job(
+        &self,
+        backup: &MysqlBackup,
+        test_only: Option<&Target>,
+        sources: &Sources,
+        now: Timestamp,
+    ) -> Job {
         let (image, resources) = (self.image(sources), self.spec.resources.clone());
         let resources = resources.unwrap_or_else(containers::default_resources);
         let rate_mib = self.spec.max_rate.as_ref().and_then(Quantity::amount).map_or(0, |rate| (rate >> 20).max(1));
@@ -127,6 +155,13 @@ impl Builder<'_> {
             vec![format!("--name={}", backup.name_any()), format!("--image={image}"), format!("--rate-mib={rate_mib}")];
         args.extend(backup.spec.keep.then(|| "--keep".to_owned()));
         args.extend((backup.spec.verify == Verify::Restore).then(|| "--test".to_owned()));
+        args.extend(test_only.map(|target| format!("--test-only={}", json!(target))));
+        let timeout_s = (backup.spec.timeout.as_ms() / 1000).min(i32::MAX.unsigned_abs().into()).cast_signed();
+        args.push(format!("--deadline={}", now + (SignedDuration::from_secs(timeout_s) - REPORT_TIME)));
+        let memory = resources.limits.get("memory").or_else(|| resources.requests.get("memory"));
+        args.extend(
+            settings::validate([], memory.and_then(Quantity::amount)).map(|it| format!("--mysql-config={}", json!(it))),
+        );
         let container = Container {
             name: names::CONTAINER.to_owned(),
             image: Some(image),
@@ -144,10 +179,9 @@ impl Builder<'_> {
         pod.init_containers = Some(vec![containers::installer(self.settings, &resources)]);
         pod.restart_policy = Some("Never".to_owned());
         let spec = JobSpec {
-            active_deadline_seconds: Some(
-                (backup.spec.timeout.as_ms() / 1000).min(i32::MAX.unsigned_abs().into()).cast_signed(),
-            ),
+            active_deadline_seconds: Some(timeout_s),
             backoff_limit: Some(RETRIES),
+            pod_failure_policy: Some(ignore_evictions()),
             ttl_seconds_after_finished: Some(KEEP_S),
             template,
             ..JobSpec::default()
@@ -215,12 +249,8 @@ impl Builder<'_> {
             enable_service_links: Some(false),
             ..PodSpec::default()
         };
-        repository::add_access(&self.spec.repository, true, &mut pod);
         let mut metadata = ObjectMeta { labels: Some(self.labels(component)), ..ObjectMeta::default() };
-        // Azure's webhook adds the identity only to pods with this label.
-        if self.spec.repository.azure.as_ref().is_some_and(|azure| azure.secret_name.is_none()) {
-            metadata.labels.get_or_insert_default().insert("azure.workload.identity/use".to_owned(), "true".to_owned());
-        }
+        repository::add_access(&self.spec.repository, true, &mut metadata, &mut pod);
         self.options.inspect(|options| options.add_metadata(&mut metadata));
         PodTemplateSpec { metadata: Some(metadata), spec: Some(pod) }
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt};
+use serde::Deserialize;
 use serde_json::json;
 use tokio::{
     sync::watch,
@@ -14,7 +15,7 @@ use super::{
     Problem, archiver, assignment,
     debounce::Debounce,
     lifecycle,
-    objects::Objects,
+    objects::{self, Objects},
     pods::Builder,
     repository,
     run::{self, Context},
@@ -24,6 +25,7 @@ use super::{
 use crate::{
     api::{
         MysqlBackupStatus, MysqlCluster, MysqlClusterStatus,
+        additions::BackupAdditions,
         common::Truth,
         mysql_backup::BackupPhase,
         mysql_cluster::backup::{ARCHIVING, BACKED_UP},
@@ -42,10 +44,14 @@ use crate::{
         shared::Shared,
     },
     core::model::id::{ClusterKey, ServerAddr},
-    k8s::{deadline::CallError, secrets::SecretError},
+    k8s::{
+        cache::get_with_spec,
+        deadline::{CallError, call},
+        secrets::SecretError,
+    },
     telemetry::event::{
         Event,
-        backups::{ArchiveProblem, BackupFinished, BackupsForgotten, BackupsObserved},
+        backups::{ArchiveProblem, BackupFinished, BackupsForgotten, BackupsObserved, RestoreEstimated},
     },
 };
 
@@ -59,6 +65,7 @@ const REFRESH: Duration = Duration::from_secs(10);
 struct Support {
     repository: Settings,
     identity: Managers,
+    additions: BackupAdditions,
 }
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
@@ -141,7 +148,8 @@ impl BackupController {
         if let Some(summary) =
             summary.filter(|it| context.is_ok_and(|context| context.assignment.revision == it.revision))
         {
-            self.note(Box::pin(lifecycle::follow(self.api(), cluster, objects, summary)).await);
+            let postpones = report.as_ref().is_ok_and(|report| report.bypassed_by.is_some());
+            self.note(Box::pin(lifecycle::follow(self.api(), cluster, objects, summary, postpones)).await);
         }
         let written = Box::pin(self.write_status(cluster, objects, report)).await;
         self.note(written);
@@ -176,12 +184,15 @@ impl BackupController {
         let builder = self.builder(cluster)?;
         let identity = Box::pin(archiver::ensure(self.api(), &builder)).await?;
         let secrets = Api::namespaced(self.api().clone(), &self.key.namespace);
+        let clusters = Api::<MysqlCluster>::namespaced(self.api().clone(), &self.key.namespace);
+        let stored = Box::pin(call("read the MysqlCluster", get_with_spec(clusters, &self.key.name))).await?;
+        let stored = stored.map(|(_, mut spec)| spec["backup"].take()).unwrap_or_default();
         let repository =
-            repository::settings(&secrets, &builder.spec.repository).await.map_err(|error| match error {
+            repository::settings(&secrets, &builder.spec.repository, &stored).await.map_err(|error| match error {
                 SecretError::Call(error) => error.into(),
                 error => Problem::new(error.category(), error),
             })?;
-        Ok(Support { repository, identity })
+        Ok(Support { repository, identity, additions: BackupAdditions::deserialize(&stored).unwrap_or_default() })
     }
 
     async fn sources(&mut self, cluster: &MysqlCluster) -> Sources {
@@ -201,6 +212,11 @@ impl BackupController {
         }
         let queue = objects.queue();
         let Some((first, others)) = queue.split_first() else { return };
+        let failed = objects.backups().filter(|backup| objects::phase(backup) == BackupPhase::Failed);
+        let last_failed = failed.max_by_key(|backup| backup.status.as_ref().and_then(|it| it.completion_time.clone()));
+        if let Some(backup) = last_failed.filter(|_| objects::phase(first) == BackupPhase::Pending) {
+            self.note(Box::pin(run::release(self.api(), backup)).await);
+        }
         let advanced = Box::pin(run::advance(self.api(), first, context)).await;
         if let Ok(Some(status)) = &advanced {
             let (backup, succeeded) = (&first.name_any(), status.phase == BackupPhase::Succeeded);
@@ -269,6 +285,13 @@ impl BackupController {
             archive_problem: problem(status, ARCHIVING).map(|(reason, _)| reason),
             newest_backup_s: newest.map(|backup| backup.time.0.as_second()),
             lag_s: lag_ms.map(|ms| ms / 1000),
+        }
+        .emit(&self.shared.metrics);
+        let support = self.support.as_ref().and_then(|(.., support)| support.as_ref().ok());
+        RestoreEstimated {
+            cluster: &self.key,
+            expected_s: self.report.as_ref().and_then(|report| report.restore_s),
+            limit_s: support.and_then(|it| it.additions.restore_time_limit).map(|limit| limit.as_ms() / 1000),
         }
         .emit(&self.shared.metrics);
     }

@@ -1,11 +1,13 @@
 //! Converts the repository in a spec to its settings, and gives a pod access to it.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, PodSpec, Secret, Volume};
-use kube::Api;
+use kube::{Api, core::ObjectMeta};
+use serde_json::Value;
 
 use crate::{
-    api::mysql_cluster::backup::Repository,
+    api::mysql_cluster::backup::{Repository, RestoreTarget},
     backup::{
+        plan::Target,
         repository::Settings,
         store::{Location, SECRET_KEYS},
     },
@@ -24,8 +26,12 @@ const IDENTITY: &str = "identity";
 const SECRET_MAX: usize = 256 * 1024;
 
 /// Returns the settings, with the content of their Secrets. Pods get these from the operator and mount no Secret, so
-/// that a change takes effect within seconds and a missing Secret shows in a condition.
-pub(crate) async fn settings(secrets: &Api<Secret>, spec: &Repository) -> Result<Settings, SecretError> {
+/// that a change takes effect within seconds and a missing Secret shows in a condition. `stored` is `spec` as JSON.
+pub(crate) async fn settings(
+    secrets: &Api<Secret>,
+    spec: &Repository,
+    stored: &Value,
+) -> Result<Settings, SecretError> {
     let (location, prefix, secret_name) = match (spec.s3.clone(), spec.gcs.clone(), spec.azure.clone()) {
         (Some(it), ..) => {
             (Location::S3 { bucket: it.bucket, endpoint: it.endpoint, region: it.region }, it.prefix, it.secret_name)
@@ -34,6 +40,8 @@ pub(crate) async fn settings(secrets: &Api<Secret>, spec: &Repository) -> Result
         (.., Some(it)) => (Location::Azure { account: it.account, container: it.container }, it.prefix, it.secret_name),
         _ => (Location::Directory(FOLDER.into()), spec.volume.as_ref().and_then(|it| it.prefix.clone()), None),
     };
+    let endpoint = ["gcs", "azure"].into_iter().find_map(|store| stored[store]["endpoint"].as_str());
+    let location = location.routed(endpoint.map(str::to_owned), spec.proxy_url.clone());
     let mut settings = Settings { location, prefix: prefix.unwrap_or_default(), credentials: None, identity: None };
     if let Some(name) = secret_name {
         let secret = fetch(secrets, &name).await?.only(&SECRET_KEYS, SECRET_MAX)?;
@@ -46,8 +54,23 @@ pub(crate) async fn settings(secrets: &Api<Secret>, spec: &Repository) -> Result
     Ok(settings)
 }
 
-/// Adds the repository's ServiceAccount to a pod, and mounts its volume in the first container.
-pub(crate) fn add_access(spec: &Repository, writable: bool, pod: &mut PodSpec) {
+/// Converts the moment in a spec. No field means the end of the archive.
+pub(crate) fn target(to: &RestoreTarget) -> Result<Target, String> {
+    match (&to.time, &to.before_gtid, &to.backup) {
+        (None, None, None) => Ok(Target::Latest),
+        (Some(time), None, None) => time.parse().map(Target::Time).map_err(|error| format!("{error}")),
+        (None, Some(gtid), None) => gtid.parse().map(Target::Before).map_err(|error| format!("{error}")),
+        (None, None, Some(backup)) => Ok(Target::Backup(backup.clone())),
+        _ => Err("it can have only one of time, beforeGtid and backup".to_owned()),
+    }
+}
+
+/// Adds the repository's identity to a pod, and mounts its volume in the first container.
+pub(crate) fn add_access(spec: &Repository, writable: bool, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
+    // Azure's webhook adds the identity only to pods with this label.
+    if spec.azure.as_ref().is_some_and(|azure| azure.secret_name.is_none()) {
+        metadata.labels.get_or_insert_default().insert("azure.workload.identity/use".to_owned(), "true".to_owned());
+    }
     pod.service_account_name = spec.service_account_name.clone().or(pod.service_account_name.take());
     let Some(volume) = &spec.volume else { return };
     let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };

@@ -14,17 +14,22 @@ use super::{
     Problem, archiver, lifecycle,
     objects::{is_finished, phase},
     pods::{self, Builder},
+    repository,
 };
 use crate::{
     api::{
         MysqlBackup, MysqlBackupStatus,
         mysql_backup::{BackupPhase, RestoreTest, TestResult},
+        mysql_cluster::backup::RestoreTarget,
     },
-    backup::protocol::{ASSIGN, Assignment, BackupResult},
+    backup::{
+        plan::Target,
+        protocol::{ASSIGN, Assignment, BackupResult},
+    },
     controllers::instances::{manager::Managers, observe::pod_problem},
     core::model::id::ServerAddr,
     k8s::{
-        cache::list_selected,
+        cache::{get_with_spec, list_selected},
         deadline::{CallError, call},
         jobs::{Outcome, outcome},
     },
@@ -32,6 +37,8 @@ use crate::{
 
 /// Time after which a backup fails if no pod of its Job has started, so that the next one can run.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+/// Start of the part of a message that outlives the pod of a failed attempt.
+const EARLIER: &str = " (an earlier attempt failed: ";
 
 /// Everything that a Job needs from its cluster.
 pub(super) struct Context<'a> {
@@ -43,6 +50,8 @@ pub(super) struct Context<'a> {
 /// One pod of the Job.
 #[derive(Debug, Default)]
 struct Attempt {
+    name: String,
+    has_failed: bool,
     created: Option<Time>,
     address: Option<ServerAddr>,
     /// Reason why the pod does not start.
@@ -56,6 +65,8 @@ impl Attempt {
         let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
         let ended = containers.filter_map(|container| container.state.as_ref()?.terminated.as_ref()).next();
         Self {
+            name: pod.name_any(),
+            has_failed: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed")),
             created: pod.creation_timestamp(),
             address: archiver::address(pod),
             problem: pod_problem(pod).map(|problem| problem.message),
@@ -80,12 +91,16 @@ pub(super) async fn advance(
     let (backups, jobs) =
         (Api::<MysqlBackup>::namespaced(client.clone(), &namespace), Api::namespaced(client.clone(), &namespace));
     // A stale object would get a second Job after its first was deleted.
-    let backup = Box::pin(call("read the MysqlBackup", backups.get_opt(&cached.name_any()))).await?;
-    let Some(backup) = backup.filter(|it| !is_finished(it) && it.metadata.deletion_timestamp.is_none()) else {
+    let backup = Box::pin(call("read the MysqlBackup", get_with_spec(backups, &cached.name_any()))).await?;
+    let Some((backup, spec)) = backup.filter(|(it, _)| !is_finished(it) && it.metadata.deletion_timestamp.is_none())
+    else {
         return Ok(None);
     };
     let (name, mut status) = (pods::job_name(&backup), backup.status.clone().unwrap_or_default());
     status.history = status.history.or_else(|| Some(context.ok()?.assignment.history.id.clone()));
+    let test_only =
+        serde_json::from_value::<RestoreTarget>(spec["testOnly"].clone()).ok().map(|to| repository::target(&to));
+    status.test_only = test_only.is_some();
     let job: Option<Job> = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
     let mut keep_job = false;
     (status.phase, status.message) = match &job {
@@ -95,7 +110,10 @@ pub(super) async fn advance(
         }
         Some(_) => (BackupPhase::Failed, format!("Job {name} exists and does not belong to this backup")),
         None if phase(&backup) == BackupPhase::Running => (BackupPhase::Failed, format!("Job {name} was deleted")),
-        None => Box::pin(start(&jobs, &backup, context)).await?,
+        None => match test_only.transpose() {
+            Ok(target) => Box::pin(start(&jobs, &backup, target.as_ref(), context)).await?,
+            Err(why) => (BackupPhase::Failed, format!("spec.testOnly is invalid: {why}")),
+        },
     };
     if status.phase != BackupPhase::Pending {
         status.start_time.get_or_insert(Time(Timestamp::now()));
@@ -111,17 +129,34 @@ pub(super) async fn advance(
     Ok(Some(status))
 }
 
+/// Deletes the Job of a failed backup, which keeps a volume for the whole data.
+pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
+    let jobs: Api<Job> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
+    let name = pods::job_name(backup);
+    let job = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
+    if job.is_some_and(|job| pods::is_owned(&job, backup)) {
+        Box::pin(call("delete the backup's Job", jobs.delete(&name, &DeleteParams::background()))).await?;
+    }
+    Ok(())
+}
+
 async fn start(
     jobs: &Api<Job>,
     backup: &MysqlBackup,
+    test_only: Option<&Target>,
     context: Result<&Context<'_>, &Problem>,
 ) -> Result<(BackupPhase, String), CallError> {
+    let clones = test_only.is_none();
     let why = match context {
         Err(problem) => problem.message.clone(),
-        Ok(context) if context.assignment.sources.primary.is_none() => "the cluster has no writable primary".to_owned(),
-        Ok(context) if context.assignment.sources.cloning => "a server is joining or being rebuilt".to_owned(),
+        Ok(context) if clones && context.assignment.sources.primary.is_none() => {
+            "the cluster has no writable primary".to_owned()
+        }
+        Ok(context) if clones && context.assignment.sources.cloning => {
+            "a server is joining or being rebuilt".to_owned()
+        }
         Ok(context) => {
-            let job = context.builder.job(backup, &context.assignment.sources);
+            let job = context.builder.job(backup, test_only, &context.assignment.sources, Timestamp::now());
             match Box::pin(call("create the backup's Job", jobs.create(&PostParams::default(), &job))).await {
                 Ok(_) => return Ok((BackupPhase::Running, "starting the Job".to_owned())),
                 Err(error) if error.is_refusal() && !error.is_already_exists() => error.to_string(),
@@ -152,14 +187,23 @@ async fn observe(
         return Ok(ended);
     }
     let newest = attempts.pop().unwrap_or_default();
+    let known = status.message.split_once(EARLIER).and_then(|(_, why)| why.strip_suffix(')'));
+    let earlier = result.and_then(|result| result.backup.err()).or_else(|| known.map(str::to_owned));
+    // Each failed pod keeps a volume for the whole data. It goes once the status has a reason.
+    for failed in attempts.iter().filter(|attempt| attempt.has_failed && (known.is_some() || earlier.is_none())) {
+        drop(
+            Box::pin(call("delete the pod of a failed attempt", api.delete(&failed.name, &DeleteParams::default())))
+                .await,
+        );
+    }
     let step = match (&newest.address, context) {
         (Some(address), Some(context)) => context.identity.post(address, ASSIGN, context.assignment).await.ok(),
         _ => None,
     };
     let step = step.or(newest.problem).unwrap_or_else(|| format!("waiting for the pod of Job {}", job.name_any()));
     let age = job.creation_timestamp().map(|created| Timestamp::now().duration_since(created.0));
-    Ok(match result.map(|result| result.backup) {
-        Some(Err(why)) => (BackupPhase::Running, format!("{step} (an earlier attempt failed: {why})")),
+    Ok(match earlier {
+        Some(why) => (BackupPhase::Running, format!("{step}{EARLIER}{why})")),
         _ if newest.address.is_none() && attempts.is_empty() && age > Some(START_TIMEOUT) && status.message == step => {
             (BackupPhase::Failed, format!("the Job's pod did not start: {step}"))
         }
@@ -174,6 +218,10 @@ fn conclude(
     status: &mut MysqlBackupStatus,
 ) -> Option<(BackupPhase, String)> {
     let ended = match (result.map(|result| &result.backup), job) {
+        (Some(Ok(_)), _) if status.test_only => match result.and_then(|result| result.test.as_ref()) {
+            Some(Ok(_)) => (BackupPhase::Succeeded, "the restore test has passed".to_owned()),
+            _ => (BackupPhase::Failed, "the restore test has failed".to_owned()),
+        },
         (Some(Ok(stored)), _) => {
             (status.id, status.bytes) = (Some(stored.id.clone()), stored.bytes.try_into().ok());
             (BackupPhase::Succeeded, format!("stored as {} ({} MiB)", stored.id, stored.bytes.div_ceil(1 << 20)))

@@ -7,7 +7,7 @@ use super::{Problem, objects::Objects, schedules};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
-        common::Truth,
+        common::{Duration, Truth},
         mysql_backup::{BackupPhase, TestResult},
         mysql_cluster::backup::{
             ARCHIVING, BACKED_UP,
@@ -20,6 +20,7 @@ use crate::{
         protocol::{ArchiveReport, Need, Summary},
     },
     controllers::instances::members::{CREATING, STOPPED},
+    core::report::printable,
     k8s::conditions::{self, DesiredCondition, cut},
 };
 
@@ -31,6 +32,8 @@ const BACKUPS_MAX: usize = 64;
 const TEXT_MAX: usize = 2048;
 /// Reason of the `Archiving` condition while no backup leads to the end of the archive.
 pub(super) const GAP: &str = "Gap";
+/// Reason of the `Archiving` condition while a stopped cluster may have transactions that the archive lacks.
+pub(super) const INCOMPLETE: &str = "Incomplete";
 /// Reason of the `Archiving` condition until a new archiver process has read the repository.
 pub(super) const STARTING: &str = "Starting";
 
@@ -69,6 +72,20 @@ pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &
         (Some(error), inactive) if error.kind != Kind::SourceUnavailable || lags && inactive.is_none() => {
             condition(Truth::False, &error.kind.to_string(), &error.message)
         }
+        (_, Some(STOPPED)) if report.sealed => {
+            condition(Truth::Unknown, STOPPED, "the cluster has no primary, and the archive has all its transactions")
+        }
+        (_, Some(STOPPED))
+            if let Some(until) = report.until.or_else(|| Some(report.summary.as_ref()?.ranges.last()?.until)) =>
+        {
+            condition(
+                Truth::False,
+                INCOMPLETE,
+                &format!(
+                    "the cluster is stopped, and the archive lacks what was committed after {until:.0}; start the cluster to archive that"
+                ),
+            )
+        }
         (_, Some(reason)) => condition(Truth::Unknown, reason, "the cluster has no primary"),
         _ if lags => {
             condition(Truth::False, "Lagging", "the archiver is behind the primary; check its log and its CPU")
@@ -76,10 +93,18 @@ pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &
         _ if report.archived.is_none() || report.summary.is_none() => {
             condition(Truth::Unknown, STARTING, "the archiver has not uploaded anything yet")
         }
+        _ if let Some(user) = &report.bypassed_by => condition(
+            Truth::False,
+            GAP,
+            &format!(
+                "{} has set sql_log_bin and changed data; Baton takes a new backup when that has ended",
+                printable::line(user)
+            ),
+        ),
         _ if report.summary.as_ref().is_some_and(|summary| summary.need == Some(Need::Gap)) => condition(
             Truth::False,
             GAP,
-            "the archive lacks transactions after the newest backup; later times can be restored once the next backup has succeeded",
+            "the archive lacks changes after the newest backup; later times can be restored once the next backup has succeeded",
         ),
         _ => condition(Truth::True, ARCHIVING, "new transactions reach the repository"),
     }
@@ -128,9 +153,12 @@ impl Rendering<'_> {
         self.history.clone_into(&mut status.history);
         let tests = self.objects.finished(self.history).into_iter().filter_map(|(_, it)| it.test.clone());
         status.last_test = status.last_test.into_iter().chain(tests).max_by_key(|test| test.time.clone());
+        status.expected_restore_time =
+            self.report.and_then(|it| it.restore_s).map(round_up).or(status.expected_restore_time);
         let Some(summary) = self.summary() else {
             // The end of an open range is unknown here, and its start is a safe value.
-            for range in status.recoverable.iter_mut().filter(|_| !current) {
+            let starting = self.archiving.is_some_and(|it| it.reason == STARTING);
+            for range in status.recoverable.iter_mut().filter(|_| !current && !starting) {
                 range.until.get_or_insert(range.from.clone());
             }
             return status;
@@ -150,16 +178,21 @@ impl Rendering<'_> {
             bytes: it.bytes.try_into().unwrap_or(i64::MAX),
             problem: it.problem.clone(),
         });
+        let (mut recoverable, mut backups) =
+            (Vec::from_iter(summary.ranges.iter().enumerate().filter_map(range)), Vec::from_iter(backups));
+        if summary.partial {
+            add_earlier(&status, &mut recoverable, &mut backups);
+        }
         BackupStatus {
-            recoverable: summary.ranges.iter().enumerate().filter_map(range).collect(),
-            backups: backups.collect(),
+            recoverable,
+            backups,
             void_gtids: (!summary.void.is_empty()).then(|| cut(&summary.void.to_string(), TEXT_MAX).to_owned()),
             ..status
         }
     }
 
     fn backed_up(&self, status: &BackupStatus, inactive: bool) -> DesiredCondition {
-        let finished = self.objects.finished(self.history);
+        let finished = self.objects.attempted(self.history);
         let failed = finished.last().filter(|(_, last)| last.phase == BackupPhase::Failed);
         let newest = status.backups.iter().rfind(|backup| backup.problem.is_none());
         let late = newest.filter(|_| !inactive).and_then(|it| schedules::late(self.objects, it.time.0, self.now));
@@ -181,6 +214,30 @@ impl Rendering<'_> {
         let message = [message].into_iter().chain(warnings).collect::<Vec<_>>().join("; ");
         DesiredCondition::new(BACKED_UP, truth, reason, cut(&message, TEXT_MAX))
     }
+}
+
+/// Adds the ranges and the backups of `stored` that lie before those of a summary that has only the newest.
+fn add_earlier(stored: &BackupStatus, ranges: &mut Vec<TimeRange>, backups: &mut Vec<StoredBackup>) {
+    let Some(first) = ranges.first().cloned() else { return };
+    let (mut earlier, mut from) = (Vec::new(), first.from.clone());
+    for range in stored.recoverable.iter().filter(|range| range.from < first.from) {
+        match &range.until {
+            Some(until) if *until < first.from => earlier.push(range.clone()),
+            _ => from = from.min(range.from.clone()),
+        }
+    }
+    ranges.splice(..1, earlier.into_iter().chain([TimeRange { from, ..first }]));
+    let older = Vec::from_iter(
+        stored.backups.iter().filter(|it| backups.first().is_none_or(|first| it.time < first.time)).cloned(),
+    );
+    backups.splice(..0, older);
+    backups.drain(..backups.len().saturating_sub(BACKUPS_MAX));
+}
+
+/// Rounds a time up to a minute, and to about a tenth of it, because each change is written to the status.
+fn round_up(seconds: u64) -> Duration {
+    let step = [21_600, 3600, 900, 300].into_iter().find(|step| seconds >= step * 10).unwrap_or(60);
+    Duration::from_ms(seconds.max(1).next_multiple_of(step).saturating_mul(1000))
 }
 
 #[cfg(test)]
@@ -217,7 +274,13 @@ mod tests {
             ("Up", json!({ "problem": problem("RepositoryUnavailable") }), "False RepositoryUnavailable"),
             ("Up", json!({ "summary": { "need": "Gap" } }), "False Gap"),
             ("Up", json!({ "archived": null }), "Unknown Starting"),
-            ("Stopped", json!({ "problem": problem("SourceUnavailable"), "lagMs": 41_000 }), "Unknown Stopped"),
+            ("Up", json!({ "bypassedBy": "dba" }), "False Gap"),
+            (
+                "Stopped",
+                json!({ "problem": problem("SourceUnavailable"), "lagMs": 41_000, "sealed": true }),
+                "Unknown Stopped",
+            ),
+            ("Stopped", json!({ "problem": problem("SourceUnavailable") }), "False Incomplete"),
         ] {
             let condition = archiving(&cluster(ready), Ok(&report(&more)));
             assert_eq!(format!("{:?} {}", condition.truth, condition.reason), expected, "{more}");
@@ -236,6 +299,12 @@ mod tests {
         let first = render(cluster.status.as_ref().unwrap(), json!({}));
         assert_eq!(json!(first.backup)["recoverable"], json!([{ "from": "2027-01-01T00:00:01Z" }]));
         assert_eq!(render(&first, json!({ "until": "2027-01-01T00:09:00Z" })), first);
+        let newest = json!([{ "from": "2027-01-01T00:00:05Z", "until": "2027-01-01T00:00:10Z" }]);
+        assert_eq!(render(&first, json!({ "summary": { "partial": true, "ranges": newest } })), first);
+        assert_eq!(
+            json!(render(&first, json!({ "restoreS": 3700 })).backup)["expectedRestoreTime"],
+            json!(Duration::from_ms(3_900_000))
+        );
         let stalled = render(&first, json!({ "lagMs": 99_000 }));
         assert_eq!(json!(stalled.backup)["recoverable"][0]["until"], "2027-01-01T00:05:00Z");
         assert_eq!(Some(cleared(&stalled)), cluster.status);

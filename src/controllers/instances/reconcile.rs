@@ -43,6 +43,7 @@ use crate::{
     },
     telemetry::event::{
         Event,
+        backups::RestoreWarning,
         instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, SpecWarning},
     },
 };
@@ -58,6 +59,8 @@ const IDLE: Duration = Duration::from_secs(10);
 const RECOVERY_HOLD: Duration = Duration::from_secs(2);
 /// Time after which failures that should have passed are reported in the status.
 const TRANSIENT_LIMIT: Duration = Duration::from_secs(30);
+/// Interval at which a running restore gets the current credentials.
+const RENEWAL: Duration = Duration::from_secs(5);
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
 pub(super) struct InstanceController {
@@ -74,6 +77,7 @@ pub(super) struct InstanceController {
     /// Time since which the primary is lost or a recovery runs.
     disturbed_since: Option<Instant>,
     purged_at: Instant,
+    renewed_at: Instant,
     repairs: Repairs,
     /// The API server's refusal to label the pods, which blocks nothing.
     label_refusal: Option<String>,
@@ -101,6 +105,7 @@ impl InstanceController {
             failing_since,
             disturbed_since,
             purged_at: Instant::now(),
+            renewed_at: Instant::now(),
             repairs: Repairs::default(),
             label_refusal: None,
             warnings: Vec::new(),
@@ -299,6 +304,12 @@ impl InstanceController {
         let labeled = role_labels::update(executor).await;
         self.label_refusal = labeled.err().filter(CallError::is_forbidden).map(|error| error.to_string());
         self.repairs.publish(executor);
+        if self.renewed_at.elapsed() >= RENEWAL {
+            self.renewed_at = Instant::now();
+            if let Err(error) = Box::pin(restore::renew(executor)).await {
+                tracing::debug!(cluster = %self.key, %error, "failed to renew the credentials of the restore");
+            }
+        }
         // A recovery may be waiting for a server on which Baton cannot log in.
         Box::pin(self.repairs.request(executor)).await;
         if executor.state.spec.paused || view.is_some_and(EngineView::is_recovering) {
@@ -339,6 +350,13 @@ impl InstanceController {
         let before = cluster.rollout.problem.as_ref().map(|problem| &problem.reason);
         if let Some(problem) = rollout.problem.as_ref().filter(|problem| Some(&problem.reason) != before) {
             let event = InstancesBlocked { cluster: &self.key, reason: &problem.reason, message: &problem.message };
+            event.emit(&self.shared.metrics);
+            event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
+        }
+        if let Some(message) =
+            status.restore.as_ref().filter(|_| cluster.status.restore.is_none()).and_then(restore::warnings)
+        {
+            let event = RestoreWarning { cluster: &self.key, message };
             event.emit(&self.shared.metrics);
             event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
         }

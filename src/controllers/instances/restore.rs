@@ -1,17 +1,29 @@
-//! The controller's part of `spec.restore`: the request to the first instance, its access to the repository, and the
-//! outcome in the status.
+//! The controller's part of `spec.restore` and `spec.backup.autoRestore`: the request to the first instance, its access to
+//! the repository, and the outcome in the status.
 
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
-use kube::{Api, core::ObjectMeta};
-use serde_json::json;
+use kube::{Api, ResourceExt, core::ObjectMeta};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::{digest, spec::Cluster, steps::Failure};
+use super::{
+    digest, init_sql,
+    spec::Cluster,
+    steps::{Executor, Failure},
+};
 use crate::{
-    api::mysql_cluster::backup::{
-        Restore, RestoreTarget,
-        status::{RestorePhase, RestoreStatus},
+    api::{
+        MysqlCluster, MysqlClusterStatus,
+        additions::{BackupAdditions, RestoreAdditions},
+        mysql_cluster::backup::{
+            Restore,
+            status::{RestorePhase, RestoreStatus},
+        },
     },
-    backup::{plan::Target, protocol::RestoreRequest},
+    backup::{
+        protocol::{Automatic, RENEW, RestoreOrder, RestoreRequest},
+        repository::Settings,
+    },
     controllers::backups::repository,
     core::instances::{
         cause::{Cause, Problem},
@@ -23,50 +35,89 @@ use crate::{
 
 /// Annotation on the pod that restores the data: a hash of `spec.restore`.
 pub(super) const ANNOTATION_HASH: &str = "mysql.baton.dev/restore-hash";
-/// Maximum length of the GTID set in the status, in bytes.
+/// Maximum length of the GTID set and of the message in the status, in bytes.
 const GTIDS_MAX: usize = 16 * 1024;
+const MESSAGE_MAX: usize = 4096;
+/// Start of each note in the message.
+const WARNING: &str = "; warning: ";
 
-pub(super) async fn request(
-    secrets: &Api<Secret>,
-    spec: &Restore,
-    accounts: Accounts,
-) -> Result<RestoreRequest, Failure> {
-    let repository = repository::settings(secrets, &spec.repository).await.map_err(|error| match error {
-        SecretError::Call(error) => Failure::from(error),
-        error => Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")).into(),
-    })?;
-    let target = spec.to.as_ref().map_or(Ok(Target::Latest), target);
-    let target =
-        target.map_err(|why| Problem::new(Cause::InvalidSpec, format!("spec.restore.to is invalid: {why}")))?;
-    Ok(RestoreRequest { repository, history: spec.history.clone(), target, accounts })
+/// The restore from which a cluster gets its data.
+#[derive(Debug, Clone)]
+pub(super) struct Wanted {
+    spec: Restore,
+    /// The section of the spec that names the repository, as JSON.
+    stored: Value,
+    automatic: bool,
 }
 
-fn target(to: &RestoreTarget) -> Result<Target, String> {
-    match (&to.time, &to.before_gtid, &to.backup) {
-        (Some(time), None, None) => time.parse().map(Target::Time).map_err(|error| format!("{error}")),
-        (None, Some(gtid), None) => gtid.parse().map(Target::Before).map_err(|error| format!("{error}")),
-        (None, None, Some(backup)) => Ok(Target::Backup(backup.clone())),
-        _ => Err("it needs exactly one of time, beforeGtid and backup".to_owned()),
+impl Wanted {
+    /// `spec` is the cluster's spec as JSON.
+    pub(super) fn of(cluster: &MysqlCluster, spec: &Value, status: &MysqlClusterStatus) -> Option<Self> {
+        if let Some(restore) = &cluster.spec.restore {
+            return Some(Self { spec: restore.clone(), stored: spec["restore"].clone(), automatic: false });
+        }
+        let is_new = cluster.spec.has_only_instances() && status.instances.iter().all(|it| it.version.is_none());
+        let automatic = is_new && BackupAdditions::deserialize(&spec["backup"]).ok()?.auto_restore;
+        let repository = cluster.spec.backup.as_ref().filter(|_| automatic)?.repository.clone();
+        Some(Self { spec: Restore { repository, history: None, to: None }, stored: spec["backup"].clone(), automatic })
+    }
+
+    fn hash(&self) -> String {
+        let more = [&self.stored["skipGtids"], &self.stored["gcs"]["endpoint"], &self.stored["azure"]["endpoint"]];
+        digest(&if more.iter().all(|it| it.is_null()) { json!(self.spec) } else { json!([self.spec, more]) })
+    }
+
+    async fn settings(&self, secrets: &Api<Secret>) -> Result<Settings, Failure> {
+        repository::settings(secrets, &self.spec.repository, &self.stored).await.map_err(|error| match error {
+            SecretError::Call(error) => Failure::from(error),
+            error => Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")).into(),
+        })
+    }
+
+    pub(super) async fn order(&self, executor: &Executor<'_>, accounts: Accounts) -> Result<RestoreOrder, Failure> {
+        let (cluster, repository) = (executor.cluster, self.settings(&executor.api()).await?);
+        let invalid =
+            |field: &str, why| Problem::new(Cause::InvalidSpec, format!("spec.restore.{field} is invalid: {why}"));
+        let target = repository::target(&self.spec.to.clone().unwrap_or_default()).map_err(|why| invalid("to", why))?;
+        let skip = RestoreAdditions::deserialize(&self.stored).ok().and_then(|it| it.skip_gtids).unwrap_or_default();
+        let skip = skip.parse().map_err(|error| invalid("skipGtids", format!("{error}")))?;
+        let mut automatic = None;
+        if self.automatic {
+            let scripts = Box::pin(init_sql::read(&executor.shared.low_priority_client, cluster)).await?;
+            automatic =
+                Some(Automatic { namespace: cluster.key.namespace.clone(), name: cluster.key.name.clone(), scripts });
+        }
+        let request = RestoreRequest { repository, history: self.spec.history.clone(), target, accounts };
+        Ok(RestoreOrder { request, requested: cluster.object.creation_timestamp().map(|time| time.0), skip, automatic })
     }
 }
 
-/// Returns the spec of the restore until it has an outcome.
-fn pending(cluster: &Cluster) -> Option<&Restore> {
-    cluster.object.spec.restore.as_ref().filter(|_| cluster.status.restore.is_none())
+/// Sends the current credentials to the instance that is restoring. They may expire before it has finished.
+pub(super) async fn renew(executor: &Executor<'_>) -> Result<(), Failure> {
+    let restores = |instance: &&Instance| instance.report.as_ref().is_some_and(|report| report.restoring.is_some());
+    let Some((instance, wanted)) = executor.state.instances.iter().find(restores).zip(pending(executor.cluster)) else {
+        return Ok(());
+    };
+    executor.send(instance.number, RENEW, &wanted.settings(&executor.api()).await?).await
+}
+
+/// Returns the restore until it has an outcome.
+fn pending(cluster: &Cluster) -> Option<&Wanted> {
+    cluster.restore.as_ref().filter(|_| cluster.status.restore.is_none())
 }
 
 /// Gives the pod that will restore the data access to the repository, and marks it. Later pods get neither.
 pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
     let is_first = cluster.status.instances.first().is_some_and(|first| first.name == instance);
-    if let Some(spec) = pending(cluster).filter(|_| is_first) {
-        repository::add_access(&spec.repository, false, pod);
-        metadata.annotations.get_or_insert_default().insert(ANNOTATION_HASH.to_owned(), digest(&json!(spec)));
+    if let Some(wanted) = pending(cluster).filter(|_| is_first) {
+        repository::add_access(&wanted.spec.repository, false, metadata, pod);
+        metadata.annotations.get_or_insert_default().insert(ANNOTATION_HASH.to_owned(), wanted.hash());
     }
 }
 
 /// Checks whether a pod with this hash must be replaced, because it may be restoring to a target that the spec no longer has.
 pub(super) fn is_outdated(cluster: &Cluster, hash: &str) -> bool {
-    pending(cluster).is_some_and(|spec| digest(&json!(spec)) != hash)
+    pending(cluster).is_some_and(|wanted| wanted.hash() != hash)
 }
 
 /// Describes the running restore.
@@ -80,20 +131,36 @@ pub(super) fn progress(state: &State) -> Option<String> {
 
 /// Returns the outcome, which never changes once there is one.
 pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> {
-    if cluster.status.restore.is_some() || cluster.object.spec.restore.is_none() {
-        return cluster.status.restore.clone();
-    }
+    let Some(wanted) = pending(cluster) else { return cluster.status.restore.clone() };
+    let skipped = |why: &str| {
+        Some(RestoreStatus {
+            phase: RestorePhase::Skipped,
+            message: format!("nothing was restored, because {why}"),
+            gtids: None,
+        })
+    };
     if cluster.status.instances.is_empty() && state.instances.iter().any(Instance::had_data) {
-        let message = "nothing was restored, because an earlier MysqlCluster with this name has left volumes with data, \
-             which the cluster uses; to restore, choose another name";
-        return Some(RestoreStatus { phase: RestorePhase::Skipped, message: message.to_owned(), gtids: None });
+        return skipped(
+            "an earlier MysqlCluster with this name has left volumes with data, which the cluster uses; to restore, \
+             choose another name",
+        );
     }
-    let Restored { history, backup, replayed, last_commit, gtids } =
-        state.instances.iter().find_map(|instance| instance.report.as_ref()?.restored.as_ref())?;
+    let report = state.instances.iter().filter_map(|instance| instance.report.as_ref()).find(|it| it.has_data)?;
+    let Some(Restored { history, backup, replayed, last_commit, gtids }) = &report.restored else {
+        return skipped("the repository has no backup of this cluster; it has started empty")
+            .filter(|_| wanted.automatic);
+    };
     let last = last_commit.as_ref().map(|time| format!(", the last committed at {time}")).unwrap_or_default();
+    let notes: String = report.restore_notes.iter().map(|note| format!("{WARNING}{note}")).collect();
+    let message = format!("restored backup {backup} of {history} and {replayed} archived transactions{last}{notes}");
     Some(RestoreStatus {
         phase: RestorePhase::Succeeded,
-        message: format!("restored backup {backup} of {history} and {replayed} archived transactions{last}"),
+        message: cut(&message, MESSAGE_MAX).to_owned(),
         gtids: Some(cut(gtids, GTIDS_MAX).to_owned()),
     })
+}
+
+/// Returns the warnings in the message of an outcome.
+pub(super) fn warnings(outcome: &RestoreStatus) -> Option<&str> {
+    Some(outcome.message.split_once(WARNING)?.1)
 }

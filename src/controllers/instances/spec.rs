@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{containers, digest, options};
+use super::{containers, digest, options, restore};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
@@ -49,6 +49,7 @@ pub(super) struct Cluster {
     pub(super) spec: Instances,
     /// The other fields of `spec.instances`.
     pub(super) additions: InstanceAdditions,
+    pub(super) restore: Option<restore::Wanted>,
     pub(super) status: MysqlClusterStatus,
     pub(super) rollout: RolloutStatus,
     /// Whether the user has named a Secret with existing accounts.
@@ -66,6 +67,7 @@ impl Cluster {
             has_credentials: !credentials.is_unset() && credentials.secret_name != names::operator_secret(&key.name),
             key,
             additions: InstanceAdditions::deserialize(&spec["instances"]).ok()?,
+            restore: restore::Wanted::of(&object, spec, &status),
             risks: Vec::new(),
             uid: object.uid().unwrap_or_default(),
             spec: object.spec.instances.clone()?,

@@ -19,7 +19,6 @@ use super::{
     objects,
     observe::{Found, Observed},
     pod::PodBuilder,
-    restore,
     spec::Cluster,
     switchover,
 };
@@ -165,10 +164,8 @@ impl Executor<'_> {
     async fn bootstrap(&self, number: u32) -> Result<(), Failure> {
         let generated = self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
         let accounts = Accounts { ensure: generated.wanted(), drop: Vec::new() };
-        match &self.cluster.object.spec.restore {
-            Some(spec) => {
-                self.send(number, protocol::RESTORE, &restore::request(&self.api(), spec, accounts).await?).await
-            }
+        match &self.cluster.restore {
+            Some(wanted) => self.send(number, protocol::RESTORE, &Box::pin(wanted.order(self, accounts)).await?).await,
             None if self.cluster.status.restore.is_some() => {
                 let message =
                     "the restored data is gone; delete the MysqlCluster, and apply it again with spec.restore";
@@ -293,8 +290,8 @@ impl Executor<'_> {
             }
             Step::CreatePod(number) => (number, "PodCreated", "created the pod".to_owned()),
             Step::DeletePod(number, reason) => (number, "PodDeleted", format!("deleted the pod, because {reason}")),
-            Step::Bootstrap(number) if self.cluster.object.spec.restore.is_some() => {
-                (number, "Restoring", "restoring the cluster's first server from the repository".to_owned())
+            Step::Bootstrap(number) if self.cluster.restore.is_some() => {
+                (number, "Restoring", "reading the repository for the cluster's first server".to_owned())
             }
             Step::Bootstrap(number) => (number, "Bootstrapping", "creating the cluster's first server".to_owned()),
             Step::Clone(number, donor) => (number, "Cloning", format!("cloning the data of {donor}")),

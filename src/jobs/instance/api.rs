@@ -25,7 +25,10 @@ use super::{
     status::{self, Role},
 };
 use crate::{
-    backup::protocol::RestoreRequest,
+    backup::{
+        protocol::{RENEW, RestoreOrder},
+        repository,
+    },
     core::{
         instances::protocol::{self, Accounts, CloneRequest, ExportState, Initialize, Phase, Purge, Repair, Report},
         model::gtid::GtidSet,
@@ -46,6 +49,7 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
         .route(protocol::BOOTSTRAP, post(bootstrap))
         .route(protocol::INITIALIZE, post(initialize))
         .route(protocol::RESTORE, post(restore))
+        .route(RENEW, post(renew))
         .route(protocol::CLONE, post(clone))
         .route(protocol::CONFIGURE, post(configure))
         .route(protocol::ACCOUNTS, post(change_accounts))
@@ -83,9 +87,16 @@ async fn create_first_server(manager: Shared, request: Initialize) -> Reply {
 }
 
 async fn restore(manager: Shared, body: Bytes) -> Reply {
-    let request: RestoreRequest = parse(&body)?;
-    accounts::validate(&request.accounts).map_err(invalid)?;
-    submit(manager, Order::Restore(Box::new(request))).await
+    let order: RestoreOrder = parse(&body)?;
+    accounts::validate(&order.request.accounts).map_err(invalid)?;
+    submit(manager, Order::Restore(Box::new(order))).await
+}
+
+async fn renew(manager: Shared, body: Bytes) -> Reply {
+    let settings: repository::Settings = parse(&body)?;
+    let repository = manager.update(|state| state.repository.clone()).ok_or_else(|| wrong_phase(&manager))?;
+    repository.renew(&settings).map_err(|error| invalid(error.message))?;
+    report(manager).await
 }
 
 async fn clone(manager: Shared, body: Bytes) -> Reply {

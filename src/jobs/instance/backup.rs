@@ -1,12 +1,13 @@
 //! Implements `baton instance backup`, the program of a backup Job.
 //!
 //! It clones a replica, starts a server on the copy, waits until the primary has confirmed the copy's transactions, and
-//! uploads it. The manifest is written last, so a Job that dies at any point leaves no backup.
+//! uploads it. The manifest is written last, so a Job that dies before that leaves no backup.
 
+mod contents;
 mod copy;
 mod test;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use tokio::{
@@ -15,12 +16,14 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Settings, manager::Manager, offline::Offline};
+use super::{Settings, events, manager::Manager, offline::Offline};
 use crate::{
     backup::{
         Kind, Result, data,
+        estimate::Measured,
         format::{self, Backup, FORMAT},
-        inventory,
+        head,
+        plan::Target,
         protocol::{Assignment, BackupResult, Stored},
         repository::Repository,
     },
@@ -29,6 +32,7 @@ use crate::{
         model::{gtid::GtidSet, version::Version},
     },
     jobs::assignments,
+    mysql::{dialect, unlogged::Rows},
 };
 
 /// Time within which the operator must send the first assignment.
@@ -52,6 +56,10 @@ pub(crate) struct Order {
     pub(crate) keep: bool,
     /// Maximum rate of the clone in MiB per second, or 0 for none.
     pub(crate) rate_mib: u64,
+    /// The moment whose restore is tested in place of making a backup.
+    pub(crate) test_only: Option<Target>,
+    /// Time at which a test gives up, so that the Job can still report its backup.
+    pub(crate) deadline: Option<Timestamp>,
 }
 
 /// A running backup.
@@ -68,6 +76,7 @@ struct Confirmation {
     time: Timestamp,
     epoch: u64,
     timeline: usize,
+    archive_bytes: u64,
 }
 
 /// Makes one backup.
@@ -84,11 +93,7 @@ pub(crate) async fn run(settings: Settings, order: &Order) -> io::Result<BackupR
     Ok(BackupResult { backup, test })
 }
 
-async fn make(
-    manager: &Arc<Manager>,
-    order: &Order,
-    test: &mut Option<std::result::Result<String, String>>,
-) -> Result<Stored> {
+async fn make(manager: &Arc<Manager>, order: &Order, test: &mut test::Outcome) -> Result<Stored> {
     manager.progress.step("opening the repository");
     let (settings, reporter) = (&manager.settings, Arc::clone(manager));
     let first = assignments::listen(settings.control_address, settings.manager_tls.clone(), move || step(&reporter));
@@ -100,14 +105,16 @@ async fn make(
     let repository = Repository::open(&repository)?.history(&history.id);
     repository.claim(&history).await?;
 
-    let job = Job { manager, order, assignments, repository, version };
-    let backup = Box::pin(job.upload()).await?;
-    match order.test {
-        true => Box::pin(test::run(&job, &backup, test)).await?,
-        false => data::commit(&job.repository, &backup).await?,
-    }
-    tracing::info!(id = backup.id, bytes = backup.data.bytes(), "stored the backup");
+    let job = Job { manager, order, assignments, repository: repository.patient(&manager.progress), version };
+    let backup = tokio::select! {
+        backup = Box::pin(job.run(test)) => backup?,
+        never = job.renew_credentials() => match never {},
+    };
     Ok(Stored { bytes: backup.data.bytes(), id: backup.id, name: backup.name, time: backup.time, problem: None })
+}
+
+fn ms_since(start: Instant) -> u64 {
+    start.elapsed().as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 /// Describes the current step for the status.
@@ -122,37 +129,75 @@ impl Job<'_> {
         self.assignments.borrow().clone()
     }
 
+    async fn renew_credentials(&self) -> Infallible {
+        let mut assignments = self.assignments.clone();
+        while assignments.changed().await.is_ok() {
+            if let Err(error) = self.repository.renew(&self.assignment().repository) {
+                tracing::warn!(%error, "failed to use the changed credentials");
+            }
+        }
+        pending().await
+    }
+
+    /// Returns the backup that was made or tested. It is stored before its test, which can take much longer.
+    async fn run(&self, outcome: &mut test::Outcome) -> Result<Backup> {
+        if let Some(target) = &self.order.test_only {
+            return Box::pin(test::of_target(self, target, outcome)).await;
+        }
+        let (backup, mut measured) = Box::pin(self.upload()).await?;
+        data::commit(&self.repository, &backup).await?;
+        tracing::info!(id = backup.id, bytes = backup.data.bytes(), "stored the backup");
+        match self.order.test {
+            true => Box::pin(test::of_backup(self, &backup, &mut measured, outcome)).await?,
+            false => measured.units_per_second = Box::pin(test::measure_replay(self, &backup)).await,
+        }
+        measured.store(&self.repository, &backup.id).await?;
+        Ok(backup)
+    }
+
     /// Does everything except writing the manifest.
-    async fn upload(&self) -> Result<Backup> {
+    async fn upload(&self) -> Result<(Backup, Measured)> {
         let (id, progress) = (format::backup_id(Timestamp::now()), &self.manager.progress);
         let settings = Box::pin(copy::run(self)).await?;
         progress.step("starting a server on the copy");
         // Only a running server shows the GTID set of a clone.
+        let started = Instant::now();
         let mut server = Offline::start(self.manager, &settings).await?;
-        let gtids = server.gtids().await?;
+        let (gtids, start_ms) = (server.gtids().await?, ms_since(started));
         let confirmed = self.confirm(&gtids).await;
+        events::set(&mut server, &self.events().await.unwrap_or_default()).await?;
         server.shut_down().await?;
-        let Confirmation { time, epoch, timeline } = confirmed?;
+        let Confirmation { time, epoch, timeline, archive_bytes } = confirmed?;
         progress.step("uploading");
-        let folder = self.manager.settings.volume().partial_clone();
+        let (folder, started) = (self.manager.settings.volume().partial_clone(), Instant::now());
         let (data, data_bytes) = data::upload(&self.repository, &id, &folder, progress).await?;
         let Order { name, image, keep, .. } = self.order;
         let (name, image, keep, version) = (name.clone(), image.clone(), *keep, self.version.to_string());
-        Ok(Backup {
-            format: FORMAT,
-            id,
-            name,
-            time,
-            epoch,
-            timeline,
-            version,
-            image,
-            settings,
-            gtids,
-            keep,
-            data_bytes,
-            data,
-        })
+        let measured = Measured { archive_bytes, transfer_ms: ms_since(started), start_ms, units_per_second: None };
+        Ok((
+            Backup {
+                format: FORMAT,
+                id,
+                name,
+                time,
+                epoch,
+                timeline,
+                version,
+                image,
+                settings,
+                gtids,
+                keep,
+                data_bytes,
+                data,
+            },
+            measured,
+        ))
+    }
+
+    /// Returns the status of the primary's scheduled events.
+    async fn events(&self) -> Option<events::Enabled> {
+        let mut session = self.assignment().sources.primary?.connect().await.ok()?;
+        Some(events::parse(&session.rows(dialect::events::LIST).await.ok()?))
     }
 
     /// Returns the transactions that the writable primary has confirmed, its time and its epoch.
@@ -179,16 +224,16 @@ impl Job<'_> {
     /// has its ACK, and may also have errant ones.
     async fn confirm(&self, gtids: &GtidSet) -> Result<Confirmation> {
         // The timeline is read first, so that it covers no failover after the confirmation.
-        let timeline = match inventory::head(&self.repository).await {
-            Err(error) if error.kind == Kind::RepositoryDamaged => 0,
-            head => head?.map_or(0, |end| end.void.len()),
+        let (timeline, archive_bytes) = match head::read(&self.repository).await {
+            Err(error) if error.kind == Kind::RepositoryDamaged => (0, 0),
+            head => head?.map_or((0, 0), |head| (head.end.void.len(), head.checkpoint.bytes)),
         };
         let mut first_seen = None;
         loop {
             let (executed, time, epoch) = self.confirmed().await?;
             let extra = gtids.subtract(&executed);
             if extra.is_empty() {
-                return Ok(Confirmation { time, epoch, timeline });
+                return Ok(Confirmation { time, epoch, timeline, archive_bytes });
             }
             if first_seen.get_or_insert_with(Instant::now).elapsed() >= CONFIRM_TIMEOUT {
                 return Err(

@@ -32,6 +32,12 @@ const LOST_TABLE: &str = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ CONCAT(TABLE_S
     FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE') \
     AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema', 'information_schema') ORDER BY 1 LIMIT 1";
 
+/// Selects a file that a clone would write outside its directory.
+const OUTSIDE_FILE: &str = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ TABLESPACE_NAME, FILE_NAME FROM information_schema.FILES \
+    WHERE FILE_TYPE = 'TABLESPACE' AND FILE_NAME LIKE '/%' AND TABLESPACE_NAME NOT IN ('innodb_system', 'mysql') LIMIT 1";
+const SYSTEM_FILES: &str = "innodb_data_file_path";
+const DEFAULT_SYSTEM_FILES: &str = "ibdata1:12M:autoextend";
+
 /// The server that a clone copies.
 #[derive(Debug)]
 pub(super) struct Donor {
@@ -42,7 +48,7 @@ pub(super) struct Donor {
 /// The settings of a donor that its recipient must have too.
 #[derive(Debug)]
 pub(super) struct DonorSettings {
-    /// Page size, table name case, character set and collation.
+    /// Page size, table name case, character set, collation, and the files of the system tablespace.
     pub(super) inheritable: Config,
     /// Value of `character_set_filesystem`.
     pub(super) filesystem: String,
@@ -91,9 +97,18 @@ impl Donor {
                 "the table {table} uses {engine}, and a clone would leave it empty; convert it to InnoDB"
             ));
         }
+        if let [tablespace, file] = rows(&mut session, OUTSIDE_FILE).await?.concat().as_slice() {
+            return Err(format!(
+                "the tablespace {tablespace} has the absolute path {file}, so a clone would lack it; move its tables to \
+                 the data directory"
+            ));
+        }
         let values = rows(&mut session, MATCHING_SETTINGS).await?.concat();
+        let system_files = rows(&mut session, &format!("SELECT @@global.{SYSTEM_FILES}")).await?.concat().concat();
         session.close().await;
-        let inheritable = MATCHING_SETTING_NAMES.map(str::to_owned).into_iter().zip(values).collect();
+        let mut inheritable: Config = MATCHING_SETTING_NAMES.map(str::to_owned).into_iter().zip(values).collect();
+        let relative = Vec::from_iter(system_files.split(';').filter_map(|file| file.rsplit('/').next())).join(";");
+        inheritable.extend((relative != DEFAULT_SYSTEM_FILES).then(|| (SYSTEM_FILES.to_owned(), relative)));
         Ok(DonorSettings { inheritable, filesystem })
     }
 }

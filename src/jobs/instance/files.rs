@@ -62,6 +62,11 @@ impl Volume<'_> {
         self.0.join("restored.json")
     }
 
+    /// Returns the file with the notes of that restore.
+    pub(super) fn restore_notes(self) -> PathBuf {
+        self.0.join("restore-notes.json")
+    }
+
     /// Returns the file that exists while a clone still has the replication channels of its donor.
     pub(super) fn reset_marker(self) -> PathBuf {
         self.0.join("reset-replica")

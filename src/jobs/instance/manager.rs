@@ -19,7 +19,7 @@ use super::{
     sql::{KeptSession, Login, Sql, SqlError},
 };
 use crate::{
-    backup::Progress,
+    backup::{Progress, repository::Repository},
     core::instances::{
         cause::Problem,
         protocol::{Notice, Phase, Report},
@@ -75,6 +75,8 @@ pub(super) struct State {
     pub(super) local_repair: String,
     /// The account that the manager uses while its own is damaged.
     substitute: Option<Login>,
+    /// The repository of the running restore.
+    pub(super) repository: Option<Repository>,
     /// Receiver of the next order, in [`Phase::Waiting`].
     pub(super) waiting: Option<oneshot::Sender<Order>>,
 }
@@ -87,7 +89,9 @@ impl Manager {
         // `supervise` reads this file again, and reports an error.
         let inherited = files::read_json(&volume.inherited()).ok().flatten().filter(|_| has_data).unwrap_or_default();
         let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
-        let report = Report { has_data, inherited, restored, repairs: true, ..Report::default() };
+        let restore_notes =
+            files::read_json(&volume.restore_notes()).ok().flatten().filter(|_| has_data).unwrap_or_default();
+        let report = Report { has_data, inherited, restored, restore_notes, repairs: true, ..Report::default() };
         let state = State {
             report,
             options: Stored::load(&settings)?,
@@ -98,6 +102,7 @@ impl Manager {
             logs_copied: [0; 2],
             local_repair: String::new(),
             substitute: None,
+            repository: None,
             waiting: None,
         };
         Ok(Self {

@@ -11,7 +11,7 @@ use super::{
     sql::{Login, Sql, SqlError},
 };
 use crate::{
-    backup::{Error, Kind, Progress, Result},
+    backup::{Error, Kind, Result},
     core::{
         instances::{cause::Cause, settings::Config},
         model::gtid::GtidSet,
@@ -20,16 +20,18 @@ use crate::{
 
 /// Time for a clean shutdown, which writes the whole buffer pool.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3600);
-/// Time for checking one table.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-
-const TABLES: &str = "SELECT CONCAT('`', REPLACE(TABLE_SCHEMA, '`', '``'), '`.`', REPLACE(TABLE_NAME, '`', '``'), '`') \
-    FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE = 'InnoDB'";
+/// Time for a statement that reads or changes one table, or all definitions.
+pub(super) const LONG: Duration = Duration::from_secs(24 * 3600);
+/// A session must accept whatever a table holds, and may take its time.
+const SESSION: &str = "SET SESSION max_execution_time = 0, sql_require_primary_key = 0, wait_timeout = 31536000, \
+    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION'";
 
 /// A running offline server. Dropping it kills the process.
 #[derive(Debug)]
 pub(super) struct Offline {
     process: Mysqld,
+    login: Login,
+    pub(super) options: Config,
     pub(super) sql: Sql,
 }
 
@@ -52,7 +54,7 @@ impl Offline {
             return Err(kind.error(problem.message));
         }
         process.forget_errors();
-        let mut server = Self { process, sql: Sql::connect(&login).await? };
+        let mut server = Self { process, sql: connect(&login).await?, login, options: options.clone() };
         server.sql.execute("RESET REPLICA ALL").await?;
         Ok(server)
     }
@@ -62,20 +64,9 @@ impl Offline {
         text.parse().map_err(|error| Kind::LocalFailure.error(format!("{error}")))
     }
 
-    /// Reads every page of every table, and returns the number of tables. A server starts even with a corrupt page.
-    pub(super) async fn check_tables(&mut self, progress: &Progress) -> Result<usize> {
-        let tables = self.sql.rows_within(TABLES, CHECK_TIMEOUT).await?.concat();
-        for (index, table) in tables.iter().enumerate() {
-            progress.set(index as u64, tables.len() as u64);
-            let verdict = match self.sql.rows_within(&format!("CHECK TABLE {table}"), CHECK_TIMEOUT).await {
-                Ok(rows) => rows.concat().pop().unwrap_or_default(),
-                Err(error) => self.explain(error.into()).await.message,
-            };
-            if verdict != "OK" {
-                return Err(Kind::BackupUnusable.error(format!("CHECK TABLE {table} failed: {verdict}")));
-            }
-        }
-        Ok(tables.len())
+    /// Opens another session.
+    pub(super) async fn connect(&self) -> Result<Sql> {
+        connect(&self.login).await
     }
 
     /// Kills the server, and adds its last errors to `error`.
@@ -97,6 +88,12 @@ impl Offline {
     pub(super) async fn kill(mut self) {
         self.process.kill().await;
     }
+}
+
+async fn connect(login: &Login) -> Result<Sql> {
+    let mut sql = Sql::connect(login).await?;
+    sql.execute(SESSION).await?;
+    Ok(sql)
 }
 
 impl From<SqlError> for Error {

@@ -77,6 +77,12 @@ const OFFLINE: &[(&str, &str)] = &[
     ("innodb_buffer_pool_dump_at_shutdown", "OFF"),
     ("innodb_doublewrite", "OFF"),
     ("innodb_flush_log_at_trx_commit", "0"),
+    ("performance_schema_instrument", "%=OFF"),
+    // A replay must accept whatever the primary has accepted, under any settings of the session.
+    ("innodb_strict_mode", "OFF"),
+    ("loose_mysql_native_password", "ON"),
+    ("loose_restrict_fk_on_non_standard_key", "OFF"),
+    ("max_heap_table_size", "64G"),
 ];
 
 /// Options for running the user's scripts. After a crash they run again on a new data directory.

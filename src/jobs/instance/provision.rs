@@ -10,13 +10,13 @@ use super::{
     init_sql,
     manager::Manager,
     options,
-    restore::Restorer,
+    restore::{Outcome, Restorer},
     scratch::Scratch,
     sql::SqlError,
     time_zones,
 };
 use crate::{
-    backup::protocol::RestoreRequest,
+    backup::protocol::RestoreOrder,
     core::instances::{
         cause::Problem,
         protocol::{Accounts, CloneProgress, CloneRequest, Initialize, Phase},
@@ -34,7 +34,7 @@ const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage
 #[derive(Debug)]
 pub(super) enum Order {
     Bootstrap(Initialize),
-    Restore(Box<RestoreRequest>),
+    Restore(Box<RestoreOrder>),
     Clone(CloneRequest),
 }
 
@@ -64,13 +64,25 @@ pub(super) async fn create_data(manager: &Manager) {
             break;
         }
         manager.fail(problem);
-        sleep(backoff).await;
+        pause(manager, backoff).await;
         backoff = (backoff * 2).min(BACKOFF.1);
     }
     manager.update(|state| {
         let report = &mut state.report;
         (report.phase, report.has_data, report.problem, report.clone) = (Phase::Starting, true, None, None);
     });
+}
+
+/// Waits for `time`, or until the volume has grown, which may be what the last attempt lacked.
+async fn pause(manager: &Manager, time: Duration) {
+    let size = || manager.settings.volume().space().map_or(0, |space| space.total >> 24);
+    let before = size();
+    for _ in 0..time.as_secs() {
+        if size() > before {
+            break;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// Waits for one order and executes it. `kept` holds the scratch server of the last attempt, which is used again if it
@@ -102,25 +114,15 @@ async fn attempt(
     *ordered = true;
     let volume = manager.settings.volume();
     match order {
-        Order::Bootstrap(Initialize { accounts, scripts }) => {
-            if let Err(error) = bootstrap(manager, scratch, &accounts).await {
-                scratch.process.kill().await;
-                return Err(scratch.process.problem(&format!("failed to create the first server: {error}")));
+        Order::Bootstrap(request) => Box::pin(create_empty(manager, scratch, &request)).await,
+        Order::Restore(order) => match Box::pin(restorer.run(manager, scratch, &order)).await? {
+            Some(outcome) => publish_restored(manager, outcome).await,
+            None => {
+                let scripts = order.automatic.map(|it| it.scripts).unwrap_or_default();
+                Box::pin(create_empty(manager, scratch, &Initialize { accounts: order.request.accounts, scripts }))
+                    .await
             }
-            scratch.shut_down().await?;
-            if !scripts.is_empty() {
-                Box::pin(init_sql::run(manager, &scripts)).await?;
-            }
-            publish(manager, volume.scratch(), None).await
-        }
-        Order::Restore(request) => {
-            let (inherited, restored) = Box::pin(restorer.run(manager, scratch, &request)).await?;
-            let (path, persisted) = (volume.restored(), restored.clone());
-            files::blocking(move || files::write_json(&path, &persisted)).await.map_err(files::problem)?;
-            publish(manager, volume.partial_clone(), Some(inherited)).await?;
-            manager.update(|state| state.report.restored = Some(restored));
-            Ok(())
-        }
+        },
         Order::Clone(request) => match Box::pin(clone::run(manager, scratch, &request, CLONE)).await {
             Ok(inherited) => {
                 scratch.process.kill().await;
@@ -136,6 +138,30 @@ async fn attempt(
             }
         },
     }
+}
+
+async fn create_empty(manager: &Manager, scratch: &mut Scratch, request: &Initialize) -> Result<(), Problem> {
+    if let Err(error) = bootstrap(manager, scratch, &request.accounts).await {
+        scratch.process.kill().await;
+        return Err(scratch.process.problem(&format!("failed to create the first server: {error}")));
+    }
+    scratch.shut_down().await?;
+    if !request.scripts.is_empty() {
+        Box::pin(init_sql::run(manager, &request.scripts)).await?;
+    }
+    publish(manager, manager.settings.volume().scratch(), None).await
+}
+
+async fn publish_restored(manager: &Manager, Outcome { inherited, restored, notes }: Outcome) -> Result<(), Problem> {
+    let (root, persisted) = (manager.settings.volume.clone(), (restored.clone(), notes.clone()));
+    let persist = move || {
+        files::write_json(&Volume(&root).restored(), &persisted.0)?;
+        files::write_json(&Volume(&root).restore_notes(), &persisted.1)
+    };
+    files::blocking(persist).await.map_err(files::problem)?;
+    publish(manager, manager.settings.volume().partial_clone(), Some(inherited)).await?;
+    manager.update(|state| (state.report.restored, state.report.restore_notes) = (Some(restored), notes));
+    Ok(())
 }
 
 /// Turns the scratch server into the first server of a cluster.

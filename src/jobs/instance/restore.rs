@@ -1,49 +1,68 @@
 //! Creates a data directory from a backup and the archive. The directory gets its final name only after its GTID set has
 //! been compared with the planned one, so a failed restore can never become a writable server.
 
+mod finish;
+mod source;
+
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{accounts, files, manager::Manager, offline::Offline, options, replay, scratch::Scratch};
+use self::source::Source;
+use super::{
+    assemble::{self, Assembly},
+    manager::Manager,
+    scratch::Scratch,
+};
 use crate::{
-    backup::{
-        Error, Kind, Result, data, format::Backup, inventory, plan::Plan, protocol::RestoreRequest, replay::Replay,
-        repository::Repository,
-    },
+    backup::{Error, Kind, Result, plan::Plan, protocol::RestoreOrder, repository::Repository},
     core::{
         instances::{
             cause::{Cause, Problem},
-            protocol::{Accounts, Restored},
+            protocol::Restored,
             settings::Config,
-            upgrade,
         },
         model::version::Version,
     },
 };
 
-/// Time for which a restore that failed after it began to download is not repeated with the same request.
+/// Time for which a restore that failed after it began to download is not repeated, unless something has changed.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
+/// Number of backups that one restore tries.
+const BACKUPS_MAX: usize = 8;
+
+/// The result of a restore.
+pub(super) struct Outcome {
+    /// The options that the data needs.
+    pub(super) inherited: Config,
+    pub(super) restored: Restored,
+    /// What a user must know about the data.
+    pub(super) notes: Vec<String>,
+}
 
 /// Runs restores, and remembers the last expensive failure.
 #[derive(Debug, Default)]
 pub(super) struct Restorer {
-    failed: Option<(RestoreRequest, Instant, Error)>,
+    /// The order and the size of the volume, the time, and the error.
+    failed: Option<((RestoreOrder, u64), Instant, Error)>,
 }
 
 impl Restorer {
-    /// Restores into the partial copy of the volume. Returns the options that the data needs, and its origin.
+    /// Restores into the partial copy of the volume. Returns `None` if the order is automatic, and the repository has shown
+    /// that the cluster has never had a backup.
     pub(super) async fn run(
         &mut self,
         manager: &Manager,
         scratch: &mut Scratch,
-        request: &RestoreRequest,
-    ) -> std::result::Result<(Config, Restored), Problem> {
+        order: &RestoreOrder,
+    ) -> std::result::Result<Option<Outcome>, Problem> {
+        let key = (order.clone(), manager.settings.volume().space().unwrap_or_default().total >> 24);
         let result = match &self.failed {
-            Some((failed, at, error)) if failed == request && at.elapsed() < REPEAT_AFTER => Err(error.clone()),
-            _ => Box::pin(self.restore(manager, scratch, request)).await,
+            Some((failed, at, error)) if *failed == key && at.elapsed() < REPEAT_AFTER => Err(error.clone()),
+            _ => Box::pin(self.restore(manager, scratch, key)).await,
         };
         manager.progress.clear();
+        manager.update(|state| state.repository = None);
         result.map_err(|error| Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")))
     }
 
@@ -51,101 +70,73 @@ impl Restorer {
         &mut self,
         manager: &Manager,
         scratch: &mut Scratch,
-        request: &RestoreRequest,
-    ) -> Result<(Config, Restored)> {
+        key: (RestoreOrder, u64),
+    ) -> Result<Option<Outcome>> {
         manager.progress.step("reading the repository");
-        let all = Repository::open(&request.repository)?;
-        let history = all.choose_history(request.history.as_deref()).await?;
-        let repository = all.history(&history);
-        let plans = inventory::load(&repository).await?.plans(&request.target)?;
+        let prefix = Repository::open(&key.0.request.repository)?;
+        manager.update(|state| state.repository = Some(prefix.clone()));
+        let Some(source) = Box::pin(Source::find(manager, &prefix, &key.0)).await? else { return Ok(None) };
+        let mut plan = Box::pin(source.plan(&[])).await?;
+        assemble::check_space(manager, &plan.backup)?;
 
         scratch.process.kill().await;
         manager.update(|state| state.report.problem = None);
-        let mut failures = Vec::new();
-        for plan in &plans {
-            let error = match Box::pin(attempt(manager, &repository, (plan, &history), &request.accounts)).await {
-                Ok(restored) => return Ok(restored),
+        let (mut tried, mut failures) = (Vec::new(), Vec::new());
+        loop {
+            let error = match Box::pin(attempt(manager, &source, &plan, &key.0)).await {
+                Ok(outcome) => return Ok(Some(Outcome { notes: [failures, outcome.notes].concat(), ..outcome })),
+                Err(error) if error.kind == Kind::RepositoryUnavailable => return Err(error),
                 Err(error) => error,
             };
             tracing::warn!(backup = plan.backup.id, %error, "failed to restore from a backup");
-            let kind = error.kind;
             failures.push(format!("backup {}: {error}", plan.backup.id));
-            match kind {
-                Kind::BackupUnusable => {}
-                Kind::RepositoryUnavailable => return Err(error),
-                _ => break,
+            tried.push(plan.backup.id);
+            if error.kind != Kind::BackupUnusable || tried.len() == BACKUPS_MAX {
+                break;
             }
+            let Ok(older) = Box::pin(source.plan(&tried)).await else { break };
+            plan = older;
         }
         let error = Kind::BackupUnusable.error(failures.join("; "));
-        self.failed = Some((request.clone(), Instant::now(), error.clone()));
+        self.failed = Some((key, Instant::now(), error.clone()));
         Err(error)
     }
 }
 
-async fn attempt(
-    manager: &Manager,
-    repository: &Repository,
-    (plan, history): (&Plan, &str),
-    accounts: &Accounts,
-) -> Result<(Config, Restored)> {
-    let (backup, version) = (data::manifest(repository, &plan.backup.id).await?, image_version(manager)?);
-    let written = backup.version.parse().map_err(|error| Kind::BackupUnusable.error(format!("{error}")))?;
-    upgrade::check(written, version, "of spec.instances").map_err(|it| Kind::InvalidSettings.error(it.message))?;
-    let mut replay = Replay::new(repository, plan, version).await?;
-    let merged = options::merge(&backup.settings, &manager.effective_config());
-    let mut server = open(manager, repository, &backup, &merged).await?;
-    manager.progress.step("replaying the archive");
-    let replayed = Box::pin(replay::apply(manager, &mut server, &mut replay)).await;
-    if let Err(error) = replayed {
-        server.kill().await;
+async fn attempt(manager: &Manager, source: &Source, plan: &Plan, order: &RestoreOrder) -> Result<Outcome> {
+    let version = image_version(manager)?;
+    let backup = assemble::unpack(manager, &source.base.repository, &plan.backup.id, version).await?;
+    let (mut assembly, stages) = (Assembly::new(manager, &backup, version), source.stages(plan)?);
+    let replayed = async {
+        for (repository, plan) in &stages {
+            Box::pin(assembly.replay(repository, plan, usize::MAX)).await?;
+        }
+        Ok::<_, Error>(())
+    };
+    if let Err(error) = replayed.await {
+        assembly.discard().await;
         return Err(error);
     }
     manager.progress.step("finishing");
-    replace_accounts(&mut server, accounts).await?;
-    server.shut_down().await?;
     let restored = Restored {
-        history: history.to_owned(),
+        history: source.base.id.clone(),
         backup: backup.id,
-        replayed: replay.planned().subtract(&backup.gtids).count(),
-        last_commit: replay.last_commit().map(|time| time.to_string()),
-        gtids: replay.planned().to_string(),
+        replayed: assembly.gtids.subtract(&backup.gtids).count(),
+        last_commit: assembly.last_commit.map(|time| time.to_string()),
+        gtids: assembly.gtids.to_string(),
     };
-    tracing::info!(?restored, "restored the data");
-    Ok((backup.settings, restored))
-}
-
-/// Empties the volume, unpacks a backup, starts a server on it, and checks that it has the backup's transactions.
-pub(super) async fn open(
-    manager: &Manager,
-    repository: &Repository,
-    backup: &Backup,
-    options: &Config,
-) -> Result<Offline> {
-    let volume = manager.settings.volume();
-    let leftovers = [volume.scratch(), volume.partial_clone()];
-    files::blocking(move || leftovers.iter().try_for_each(|path| files::remove(path))).await?;
-    let available = volume.space()?.available;
-    if available < backup.data_bytes {
-        let (needed, available) = (backup.data_bytes >> 20, available >> 20);
-        let message = format!("the backup has {needed} MiB, but the volume has only {available} MiB; make it larger");
-        return Err(Kind::LocalFailure.error(message));
-    }
-    manager.progress.step("downloading the backup");
-    data::download(repository, backup, &volume.partial_clone(), &manager.progress).await?;
-    manager.progress.step("starting the backup");
-    let mut server = Offline::start(manager, options).await?;
-    if let Err(error) = replay::compare(&server.gtids().await?, &backup.gtids) {
-        server.kill().await;
-        return Err(Kind::BackupUnusable.error(error.message));
-    }
-    Ok(server)
-}
-
-/// Replaces the generated accounts of the old cluster. The binary log is off, so the GTID set stays as it is.
-async fn replace_accounts(server: &mut Offline, wanted: &Accounts) -> Result<()> {
-    let old = accounts::fingerprints(server.sql.rows(accounts::FINGERPRINTS).await?).into_keys();
-    let drop = old.filter(|user| wanted.ensure.iter().all(|account| account.user != *user)).collect();
-    Ok(accounts::apply(&mut server.sql, &Accounts { ensure: wanted.ensure.clone(), drop }).await?)
+    let left_out = order.skip.intersect(&assembly.gtids).subtract(&backup.gtids);
+    let (mut inherited, mut notes) = (backup.settings, source.notes.clone());
+    notes.extend((!left_out.is_empty()).then(|| format!("left out {left_out}")));
+    notes.extend(
+        stages
+            .iter()
+            .find_map(|(_, plan)| plan.inexact_after)
+            .map(|time| format!("the archive may lack changes after {time}; see the findings in the repository")),
+    );
+    notes.extend(Box::pin(finish::run(manager, assembly, order, &mut inherited)).await?);
+    tracing::info!(?restored, ?notes, "restored the data");
+    Ok(Outcome { inherited, restored, notes })
 }
 
 fn image_version(manager: &Manager) -> Result<Version> {

@@ -14,7 +14,7 @@ use super::{
     sql::{SqlError, within},
     status::Role,
 };
-use crate::core::instances::protocol::Phase;
+use crate::{backup::shutdown, core::instances::protocol::Phase};
 
 /// Time for the operator's switchover to make a primary read-only.
 const SWITCHOVER: Duration = Duration::from_secs(20);
@@ -22,6 +22,8 @@ const SWITCHOVER: Duration = Duration::from_secs(20);
 const REPOINT: Duration = Duration::from_secs(5);
 /// Time for routing to stop sending clients to a replica.
 const DRAIN: Duration = Duration::from_secs(1);
+/// Time for the archiver to upload the last transactions.
+const ARCHIVE: Duration = Duration::from_secs(20);
 /// Timeout of each step of the fence.
 const STEP: Duration = Duration::from_secs(2);
 /// Time for a clean shutdown. The pod's grace period usually ends earlier.
@@ -42,7 +44,7 @@ pub(super) async fn stop(manager: &Manager, server: Option<Mysqld>) {
     if running {
         let fenced = tokio::select! {
             _ = server.exited() => return,
-            fenced = Box::pin(async { wait_until_unused(manager).await; fence(manager).await }) => fenced,
+            fenced = Box::pin(prepare(manager)) => fenced,
         };
         match fenced {
             Ok(()) => {
@@ -55,6 +57,36 @@ pub(super) async fn stop(manager: &Manager, server: Option<Mysqld>) {
         }
     }
     server.kill().await;
+}
+
+/// Fences the server. If no replica can take over, the archiver then gets its last transactions.
+async fn prepare(manager: &Manager) -> Result<(), SqlError> {
+    drop(within(STEP, manager.query(shutdown::SET_BEGUN)).await);
+    let followed = archiver(manager).await.0;
+    wait_until_unused(manager).await;
+    let alone = Role::read(manager).await.is_ok_and(|role| !role.has_replicas && !role.has_channel);
+    let followed = alone && (followed || archiver(manager).await.0);
+    fence(manager).await?;
+    if !followed {
+        return Ok(());
+    }
+    within(STEP, manager.query(shutdown::SET_FENCED)).await?;
+    let done = async {
+        while !archiver(manager).await.1 {
+            sleep(POLL).await;
+        }
+    };
+    if timeout(ARCHIVE, done).await.is_err() {
+        tracing::warn!("the archiver has not uploaded the last transactions; they stay on this volume");
+    }
+    // The operator may have made the server writable meanwhile.
+    fence(manager).await
+}
+
+/// Returns whether an archiver follows the server, and whether it has everything.
+async fn archiver(manager: &Manager) -> (bool, bool) {
+    let flags = within(STEP, manager.query(shutdown::ARCHIVER)).await.unwrap_or_default().concat().concat();
+    (flags.starts_with('1'), flags == "11")
 }
 
 /// Gives the operator time to move the primary role and the clients away.

@@ -3,7 +3,7 @@
 //! MySQL keeps that set for good, and it means exactly this: the server has transactions that its binary logs lack. The
 //! operator therefore reports the replicas and replaces them, and the archive starts from a new backup.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{convert::Infallible, time::Duration};
 
 use tokio::time::sleep;
 
@@ -11,7 +11,13 @@ use super::{
     manager::Manager,
     sql::{self, SqlError},
 };
-use crate::{core::model::gtid::GtidSet, mysql::dialect::quote};
+use crate::{
+    core::model::gtid::GtidSet,
+    mysql::{
+        dialect::quote,
+        unlogged::{Rows, Watch},
+    },
+};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Source of the GTIDs that stand for changes without the binary log. No server has this UUID.
@@ -20,35 +26,24 @@ const UNLOGGED: &str = "ba70ba70-0000-0000-0000-000000000000";
 /// server must not use again.
 const RESERVED: u64 = 10_000_000;
 
-/// Selects whether the server is a writable primary, its GTIDs, and the time and user of the last `SET sql_log_bin` in any
-/// session.
-const STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uuid, @@global.gtid_executed, SET_TIME, SET_USER \
-    FROM performance_schema.variables_info WHERE VARIABLE_NAME = 'sql_log_bin'";
-const UNLOGGED_SESSIONS: &str = "SELECT COUNT(*) FROM performance_schema.variables_by_thread \
-    WHERE VARIABLE_NAME = 'sql_log_bin' AND VARIABLE_VALUE = 'OFF' AND THREAD_ID IN \
-    (SELECT THREAD_ID FROM performance_schema.threads WHERE CONNECTION_TYPE IS NOT NULL)";
-/// The kinds of statement that can change data, definitions or accounts.
-const WRITES: &str = "^statement/(com/Execute|sql/(insert|replace|update|delete|load|truncate|create_|alter_[^i]|drop_|\
-    rename_|grant|revoke|call_procedure|execute_sql|commit))";
-/// Selects the operator's users, which set `sql_log_bin` to enable and disable events. Every session of Baton sets this
-/// variable.
-const OPERATORS: &str = "SELECT DISTINCT PROCESSLIST_USER FROM performance_schema.threads \
-    JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
-    WHERE VARIABLE_NAME = 'baton_mark' AND PROCESSLIST_USER <> 'baton_manager'";
-/// Selects the users who have connected and may set `sql_log_bin`, unless they need a role for it.
-const ABLE: &str = "SELECT USER FROM performance_schema.users WHERE USER IN (SELECT User FROM mysql.user \
-    WHERE Super_priv = 'Y' UNION SELECT USER FROM mysql.global_grants WHERE PRIV LIKE '%VARIABLES_ADMIN') LIMIT 20";
+/// Selects whether the server is a writable primary, and its GTIDs.
+const STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uuid, @@global.gtid_executed";
 
-/// What the last round has seen.
+/// The observations of the last round.
 #[derive(Debug, Default)]
 struct Seen {
     executed: GtidSet,
-    /// Time of the last `SET sql_log_bin`. `None` before the first round.
-    set_at: Option<String>,
-    /// The user who has set `sql_log_bin`, for as long as any session has it off.
-    suspect: Option<String>,
-    /// Number of successful writes by each user who could become a suspect, or has been one.
-    writes: BTreeMap<String, String>,
+    watch: Watch,
+    /// The user whose bypass has not been recorded yet.
+    writer: Option<String>,
+}
+
+impl Rows for &Manager {
+    type Error = SqlError;
+
+    async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>, SqlError> {
+        self.query(text).await
+    }
 }
 
 /// Watches the running server.
@@ -62,8 +57,8 @@ pub(super) async fn watch(manager: &Manager) -> Infallible {
     }
 }
 
-async fn round(manager: &Manager, seen: &mut Seen) -> Result<(), SqlError> {
-    let [primary, uuid, executed, set_at, set_by] = sql::first(manager.query(STATE).await?)?;
+async fn round(mut manager: &Manager, seen: &mut Seen) -> Result<(), SqlError> {
+    let [primary, uuid, executed] = sql::first(manager.query(STATE).await?)?;
     let executed: GtidSet = executed.parse().map_err(|error| SqlError::other(format!("{error}")))?;
     let primary = primary == "1";
     if primary && !executed.contains(&seen.executed) {
@@ -71,44 +66,14 @@ async fn round(manager: &Manager, seen: &mut Seen) -> Result<(), SqlError> {
         let message = "the binary logs and GTIDs were reset, so the replicas cannot follow; they must be cloned again";
         manager.notice("BinaryLogBypassed", message.to_owned());
     }
-    if seen.set_at.as_ref().is_some_and(|before| *before != set_at)
-        && !manager.query(OPERATORS).await?.concat().contains(&set_by)
-    {
-        seen.suspect = Some(set_by);
+    seen.writer = seen.watch.check(&mut manager, primary).await?.or(seen.writer.take()).filter(|_| primary);
+    if let Some(user) = &seen.writer {
+        mark_purged(manager, &format!("{UNLOGGED}:{}", last(&executed, UNLOGGED) + 1)).await?;
+        let message =
+            format!("{user} set sql_log_bin and changed data that the replicas may lack; they must be cloned again");
+        manager.notice("BinaryLogBypassed", message);
     }
-    seen.suspect.take_if(|_| !primary);
-    if primary {
-        check_writes(manager, seen, &executed).await?;
-    }
-    (seen.executed, seen.set_at) = (executed, Some(set_at));
-    Ok(())
-}
-
-/// Records a bypass if the suspect has written anything since the last round. MySQL does not show which session did, so a
-/// logged write by the same user counts too.
-async fn check_writes(manager: &Manager, seen: &mut Seen, executed: &GtidSet) -> Result<(), SqlError> {
-    let continues = seen.suspect.is_some() && manager.query(UNLOGGED_SESSIONS).await?.concat() != ["0"];
-    for user in manager.query(ABLE).await?.concat().into_iter().chain(seen.suspect.clone()) {
-        seen.writes.entry(user).or_insert_with(|| "0".to_owned());
-    }
-    for (user, before) in &mut seen.writes {
-        let query = format!(
-            "SELECT IFNULL(SUM(COUNT_STAR - SUM_ERRORS), 0) \
-             FROM performance_schema.events_statements_summary_by_user_by_event_name \
-             WHERE USER = {} AND COUNT_STAR > 0 AND EVENT_NAME REGEXP '{WRITES}'",
-            quote(user)
-        );
-        let [now] = sql::first(manager.query(&query).await?)?;
-        if now != *before && seen.suspect.as_ref() == Some(user) {
-            mark_purged(manager, &format!("{UNLOGGED}:{}", last(executed, UNLOGGED) + 1)).await?;
-            let message = format!(
-                "{user} set sql_log_bin and changed data that the replicas may lack; they must be cloned again"
-            );
-            manager.notice("BinaryLogBypassed", message);
-        }
-        *before = now;
-    }
-    seen.suspect.take_if(|_| !continues);
+    (seen.executed, seen.writer) = (executed, None);
     Ok(())
 }
 

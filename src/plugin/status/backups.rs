@@ -17,6 +17,7 @@ pub(super) fn summary(cluster: &MysqlCluster, now: Timestamp) -> String {
     let mut text = restore.map(|it| format!("Restore: {:?}: {}\n", it.phase, it.message)).unwrap_or_default();
     let Some(status) = backups::status(cluster) else { return text };
     text += &format!("Backups: history {}\n  restorable times: {}\n", status.history, backups::ranges(status));
+    text.extend(status.expected_restore_time.map(|time| format!("  expected time of a restore: {time}\n")));
     if let Some(test) = &status.last_test {
         text += &format!("  restore test {} ago: {:?}: {}\n", times::age(test.time.0, now), test.result, test.message);
     }

@@ -29,6 +29,21 @@ impl Event for BackupsObserved<'_> {
     }
 }
 
+/// The expected time of a restore is known. Emitting this event sets gauges and logs nothing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RestoreEstimated<'a> {
+    pub(crate) cluster: &'a ClusterKey,
+    pub(crate) expected_s: Option<u64>,
+    /// Value of `spec.backup.restoreTimeLimit`.
+    pub(crate) limit_s: Option<u64>,
+}
+
+impl Event for RestoreEstimated<'_> {
+    fn emit(&self, metrics: &Metrics) {
+        metrics.backups.estimate(self);
+    }
+}
+
 /// This operator replica no longer backs up a cluster. Emitting this event removes the metric series.
 #[derive(Debug, Clone, Copy)]
 pub struct BackupsForgotten<'a> {
@@ -91,5 +106,22 @@ impl Event for ArchiveProblem<'_> {
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         vec![KubernetesEvent::new(EventType::Warning, self.reason, "Archive", self.message)]
+    }
+}
+
+/// A restore has succeeded, and a user must know something about its data.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RestoreWarning<'a> {
+    pub(crate) cluster: &'a ClusterKey,
+    pub(crate) message: &'a str,
+}
+
+impl Event for RestoreWarning<'_> {
+    fn emit(&self, _metrics: &Metrics) {
+        tracing::warn!(cluster = %self.cluster, detail = self.message, "a restore has succeeded with a warning");
+    }
+
+    fn kubernetes(&self) -> Vec<KubernetesEvent> {
+        vec![KubernetesEvent::new(EventType::Warning, "RestoreWarning", "Restore", self.message)]
     }
 }

@@ -274,6 +274,14 @@ pub const CLUSTERS: &[Alert] = &[
         about: "The last restore test has failed, so a real restore may fail too.",
         advice: "Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.",
     },
+    Alert {
+        name: "BatonRestoreTooSlow",
+        severity: Severity::Major,
+        hold: "15m",
+        expr: "max by (cluster) (baton_restore_expected_seconds) > max by (cluster) (baton_restore_limit_seconds)",
+        about: "Restoring the latest state would take longer than spec.backup.restoreTimeLimit.",
+        advice: "Run kubectl baton backup, and schedule backups more often.",
+    },
 ];
 
 /// Prometheus rule file.

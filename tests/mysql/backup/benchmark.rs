@@ -1,8 +1,8 @@
-//! `make bench-backups`: compares a restore with a `mysqldump` and a replay with `mysqlbinlog`, and measures the lag of the
-//! archive and the memory of Baton's processes. Both sides of a ratio use the same server options.
+//! `make bench-backups`: compares a restore with the standard tools, and a replay with the primary and with `mysqlbinlog`. It
+//! also measures a long history, the lag of the archive and the memory of Baton's processes. `BATON_GB` sets the size of the
+//! restore.
 
 use std::{
-    fs,
     path::Path,
     time::{Duration, Instant},
 };
@@ -10,34 +10,35 @@ use std::{
 use baton::{
     backup::plan::Target,
     core::instances::protocol::Phase,
-    testing::{conda, folder::Folder, process::run, series::Series, topology::Options, topology::Topology},
+    testing::{
+        conda,
+        folder::Folder,
+        process::run,
+        series::Series,
+        storage::{KEY, KEY_ID},
+        topology::{Options, Topology},
+    },
 };
 use tokio::time::sleep;
 
-use super::lab::{Archiver, Lab, executed};
+use super::{
+    lab::{Archiver, HISTORY, IDENTITY, Lab, executed, peak_mib},
+    long_history,
+};
 use crate::instance::pod::Pod;
 
-/// Rows of about 1 KB, half of it random, that make 100 MB.
-const ROWS_PER_100_MB: u32 = 100_000;
-const TRANSACTIONS: u32 = 20_000;
-const TABLE: &str = "CREATE TABLE app.big (id INT PRIMARY KEY, k INT, c CHAR(40), pad VARCHAR(1000), KEY (k))";
+const CONFIG: &[(&str, &str)] = &[("innodb_buffer_pool_size", "512M"), ("innodb_redo_log_capacity", "100M")];
+/// A table of about 100 MB. Its rows have 1 KB, half of it random.
+const TABLE: &str = "SET sql_log_bin = 0, cte_max_recursion_depth = 100000; CREATE TABLE app.NAME (id INT PRIMARY KEY, pad VARCHAR(1000)); \
+    INSERT INTO app.NAME WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 92000) \
+    SELECT i, CONCAT(HEX(RANDOM_BYTES(240)), REPEAT('text ', 96)) FROM n";
+const SYSBENCH: &str =
+    "--mysql-host=127.0.0.1 --mysql-user=sbtest --mysql-password=sbtest --tables=4 --table-size=50000 --threads=16";
 
-/// Returns the peak resident memory of a process in MiB, or 0 if it has ended.
-fn peak_mib(pid: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("0");
-    line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
-}
-
-async fn load(lab: &Lab, batches: std::ops::Range<u32>) {
-    for batch in batches {
-        let statement = format!(
-            "SET cte_max_recursion_depth = 1000000; INSERT INTO app.big WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 \
-             FROM n WHERE i < {ROWS_PER_100_MB}) SELECT i + {batch} * {ROWS_PER_100_MB}, RAND() * 1000000, HEX(RANDOM_BYTES(20)), \
-             CONCAT(HEX(RANDOM_BYTES(220)), REPEAT('text ', 90)) FROM n"
-        );
-        lab.slow_query(&statement).await;
-    }
+fn options(replicas: u32, more: &[&str]) -> Options {
+    let more =
+        CONFIG.iter().map(|(name, value)| format!("--{name}={value}")).chain(more.iter().map(|it| (*it).to_owned()));
+    Options { more: more.collect(), ..Options::new(Series::Mysql84, replicas) }
 }
 
 /// Returns the ID of a new backup.
@@ -75,9 +76,15 @@ async fn replay_time(pod: &Pod) -> Duration {
     started.elapsed()
 }
 
+/// Runs a script with MySQL's clients, age, zstd and sysbench, and returns its time.
 fn timed(script: &str) -> Duration {
-    let (started, tools) = (Instant::now(), conda::program("mysqldump").unwrap().unwrap());
-    let path = format!("PATH={}:$PATH", Path::new(&tools).with_file_name("env/bin").display());
+    let folders =
+        ["mysqldump", "age"].map(|name| Path::new(&conda::program(name).unwrap().unwrap()).with_file_name("env/bin"));
+    let applications = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/applications/fetch.sh"), &[]).unwrap();
+    let (path, started) = (
+        format!("PATH=$PATH:{}:{}:{}/bin", folders[0].display(), folders[1].display(), applications.trim()),
+        Instant::now(),
+    );
     run("bash", &["-euo", "pipefail", "-c", &format!("{path}; {script}")]).unwrap();
     started.elapsed()
 }
@@ -98,53 +105,102 @@ async fn largest_lag(lab: &mut Lab, archiver: &Archiver) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a benchmark; make bench-backups runs it"]
-async fn restore_and_archive() {
-    let fast = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF", "--innodb-buffer-pool-size=512M"];
-    let more = fast.into_iter().chain(["--innodb-redo-log-capacity=100M"]).map(str::to_owned).collect();
-    let options = Options { more, ..Options::new(Series::Mysql84, 1) };
-    let (mut lab, folder) = (Lab::with(options.clone()).await, Folder::new().unwrap());
-    lab.config = &[("innodb_buffer_pool_size", "512M"), ("innodb_redo_log_capacity", "100M")];
-    let archiver = lab.archiver();
-    archiver.catches_up(&lab).await;
-    lab.primary().query(TABLE).await.unwrap();
-    let mut restored = Duration::ZERO;
-    for (size, batches) in [("100 MB", 0..1), ("1 GB", 1..10)] {
-        load(&lab, batches).await;
-        archiver.catches_up(&lab).await;
-        println!("{size}: archiver's peak memory {} MiB", peak_mib(archiver.0.process.pid()));
-        restored = restore(&lab, Target::Backup(back_up(&lab, size).await), size).await.0;
-    }
+async fn restore_beside_the_standard_tools() {
+    let gigabytes: u32 = std::env::var("BATON_GB").map_or(10, |text| text.parse().unwrap());
+    let (mut lab, size) = (Lab::with(options(0, &["--innodb-doublewrite=OFF"])).await, format!("{gigabytes} GB"));
+    lab.config = CONFIG;
+    lab.primary().query("ALTER INSTANCE DISABLE INNODB REDO_LOG").await.unwrap();
+    let fill = async |half: u32| {
+        for index in 0..gigabytes * 5 {
+            lab.slow_query(&TABLE.replace("NAME", &format!("big{half}_{index}"))).await;
+        }
+    };
+    tokio::join!(fill(0), fill(1));
+    lab.slow_query("ALTER INSTANCE ENABLE INNODB REDO_LOG").await;
+    let (id, folder) = (back_up(&lab, &size).await, Folder::new().unwrap());
+    lab.topology.servers.clear();
+    timed("sync");
+    let restored = restore(&lab, Target::Backup(id.clone()), &size).await.0;
+
+    let parts = std::fs::read_dir(lab.objects().join("backups").join(&id)).unwrap().count() - 2;
+    let url = format!(
+        "https://127.0.0.1:{}/backups/mysql/{HISTORY}/backups/{id}/data.tar.zst.age.[0000001-{parts:07}]",
+        lab.storage.port()
+    );
+    let (here, mysqld) = (folder.path().display(), Series::Mysql84.folder().unwrap().join("mysqld"));
+    timed(&format!("sync; cd {here}; mkdir data; echo {IDENTITY} >key"));
+    let unpacked = timed(&format!(
+        "cd {here}; curl --silent --fail --insecure --aws-sigv4 aws:amz:us-east-1:s3 --user {KEY_ID}:{KEY} \
+         --header x-amz-content-sha256:UNSIGNED-PAYLOAD '{url}' | age --decrypt --identity key | zstd --decompress | tar --extract --directory data"
+    ));
+    let started = timed(&format!(
+        "cd {here}; {} --no-defaults --user=root --datadir={here}/data --socket={here}/s --skip-networking --mysqlx=OFF 2>log & \
+         trap 'kill -9 $!' EXIT; timeout 600 sh -c 'until grep -q \"ready for connections\" log; do sleep 0.05; done'",
+        mysqld.display()
+    ));
+    let ratio = restored.div_duration_f64(unpacked + started);
+    println!(
+        "{size}: the tools unpack in {unpacked:.1?}, and a server starts in {started:.1?}; the restore takes {ratio:.2} times as long"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark; make bench-backups runs it"]
+async fn replay_beside_the_primary_and_mysqlbinlog() {
+    let mut lab = Lab::with(Options { durable: true, ..options(0, &[]) }).await;
+    let (folder, sysbench) =
+        (Folder::new().unwrap(), format!("sysbench {SYSBENCH} --mysql-port={}", lab.primary().addr().port()));
+    lab.config = CONFIG;
+    lab.primary()
+        .query("CREATE DATABASE sbtest; CREATE USER sbtest IDENTIFIED BY 'sbtest'; GRANT ALL ON sbtest.* TO sbtest")
+        .await
+        .unwrap();
     let client = |port: u16| format!("--no-defaults -h127.0.0.1 -P{port} -ubaton -pbaton --get-server-public-key");
     let (source, here) = (client(lab.primary().addr().port()), folder.path().display());
-    timed(&format!("mysqldump {source} --single-transaction --set-gtid-purged=OFF app >{here}/dump.sql"));
-    let unlogged =
-        options.more.iter().cloned().chain(["--skip-log-bin".into(), "--log-slave-updates=OFF".into()]).collect();
-    let other = Topology::start(&Options { more: unlogged, ..Options::new(Series::Mysql84, 0) }).await.unwrap();
+    timed(&format!("mysql {source} -usbtest -psbtest -e 'DO 1'; {sysbench} oltp_write_only prepare"));
+    let archiver = lab.protect().await;
+    // The other server has the options of Baton's replay that mysqlbinlog can use too.
+    let other =
+        Topology::start(&options(0, &["--skip-log-bin", "--log-slave-updates=OFF", "--innodb-doublewrite=OFF"]))
+            .await
+            .unwrap();
     let target = client(other.servers[0].addr().port());
-    let loaded = timed(&format!("mysql {target} app <{here}/dump.sql"));
-    println!(
-        "1 GB: mysqldump loaded in {loaded:.1?}; the restore is {:.1} times as fast",
-        loaded.div_duration_f64(restored)
-    );
+    timed(&format!(
+        "mysqldump {source} --set-gtid-purged=OFF --databases sbtest >{here}/dump.sql; mysql {target} <{here}/dump.sql"
+    ));
 
     let before = executed(lab.primary()).await;
     lab.primary().query("FLUSH LOCAL BINARY LOGS").await.unwrap();
-    let transaction = |id: u32| {
-        format!("BEGIN; UPDATE app.big SET k = k + 1 WHERE id = {id} * 7; INSERT INTO app.other VALUES ({id}); COMMIT;")
-    };
-    lab.slow_query(&(1..=TRANSACTIONS).map(transaction).collect::<String>()).await;
-    assert_eq!(executed(lab.primary()).await.subtract(&before).count(), u64::from(TRANSACTIONS));
+    let written = timed(&format!("{sysbench} --time=30 oltp_write_only run"));
+    let (count, peak) = (executed(lab.primary()).await.subtract(&before).count(), peak_mib(archiver.0.process.pid()));
     archiver.catches_up(&lab).await;
-    lab.topology.caught_up(&lab.topology.servers[1], lab.primary()).await.unwrap();
-    let replayed = restore(&lab, Target::Latest, "1 GB").await.1;
+    let replayed = restore(&lab, Target::Latest, "oltp_write_only").await.1;
     let file: String = lab.primary().query("SHOW BINARY LOGS").await.unwrap().pop().unwrap().get(0).unwrap();
     let piped = timed(&format!("mysqlbinlog {source} --read-from-remote-server {file} | mysql {target}"));
-    assert_eq!(other.servers[0].value("SELECT COUNT(*) FROM app.other").await.unwrap(), TRANSACTIONS.to_string());
+    assert!(executed(&other.servers[0]).await.contains(&executed(lab.primary()).await.subtract(&before)));
+    let [primary, tool] = [written, piped].map(|time| time.div_duration_f64(replayed));
     println!(
-        "replay in {replayed:.1?}, mysqlbinlog in {piped:.1?}: {:.1} times as fast",
-        piped.div_duration_f64(replayed)
+        "{count} transactions: written in {written:.1?}, replayed in {replayed:.1?}, by mysqlbinlog in {piped:.1?}"
     );
+    println!(
+        "the replay is {primary:.1} times as fast as the primary, and {tool:.1} times as fast as mysqlbinlog; archiver: {peak} MiB"
+    );
+}
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark; make bench-backups runs it"]
+async fn long_history_with_40_ms_per_request() {
+    for (what, took, requests, peak) in long_history::measure(Duration::from_millis(40), true).await {
+        println!("{what} after {took:.1?} and {requests} requests; peak memory {peak} MiB");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark; make bench-backups runs it"]
+async fn lag_across_a_failover() {
+    let mut lab = Lab::with(options(1, &[])).await;
     lab.assignment.interval_ms = 10_000;
+    let archiver = lab.archiver();
+    archiver.catches_up(&lab).await;
     println!("largest archive lag across a failover: {} ms", largest_lag(&mut lab, &archiver).await);
 }

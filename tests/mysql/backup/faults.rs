@@ -10,10 +10,10 @@ use baton::{
         store::Location,
     },
     core::instances::protocol::Password,
-    testing::{process::run, series::Series, topology::free_port},
+    testing::{series::Series, topology::free_port},
 };
 
-use super::lab::{CHECKSUMS, Lab, executed, restore};
+use super::lab::{Lab, Tiny, flip, restore};
 
 /// An age key that the repository does not use.
 const OTHER_IDENTITY: &str = "AGE-SECRET-KEY-1S34U4EKK9AK87730DJ58KLYYKT08RLMZFEZD9C6JTWCNCXR7YS3SK3ZE7M";
@@ -23,24 +23,6 @@ fn assert_failed(result: &BackupResult, part: &str) {
     assert!(result.backup.as_ref().is_err_and(|why| why.contains(part)), "{result:?}");
 }
 
-/// Restores the latest state, and compares it with the primary. Returns the ID of the backup that was used.
-async fn assert_restores(lab: &Lab) -> String {
-    let pod = lab.pod();
-    let restored = lab.restore(&pod, Target::Latest).await.unwrap();
-    assert_eq!(pod.sql("SELECT @@gtid_executed").await.parse(), Ok(executed(lab.primary()).await));
-    assert_eq!(pod.sql(CHECKSUMS).await, lab.checksums().await);
-    restored.backup
-}
-
-/// A small file system over a directory.
-struct Tiny(String);
-
-impl Drop for Tiny {
-    fn drop(&mut self) {
-        run("umount", &["--lazy", &self.0]).unwrap();
-    }
-}
-
 #[tokio::test]
 async fn unusable_bucket_is_reported_and_delays_no_commit() {
     let mut lab = Lab::start(Series::Mysql84, Some(1)).await;
@@ -48,8 +30,7 @@ async fn unusable_bucket_is_reported_and_delays_no_commit() {
     archiver.catches_up(&lab).await;
     lab.back_up(&[]).await.backup.unwrap();
 
-    let tiny = Tiny(lab.storage.bucket("tiny").unwrap().display().to_string());
-    run("mount", &["-t", "tmpfs", "-o", "size=4k", "tmpfs", &tiny.0]).unwrap();
+    let tiny = Tiny::mount(&lab.storage.bucket("tiny").unwrap(), "4k");
     fs::write(PathBuf::from(&tiny.0).join("filler"), [0; 4096]).unwrap();
     let s3 = |bucket: &str, port: u16| Location::S3 {
         bucket: bucket.into(),
@@ -73,7 +54,7 @@ async fn unusable_bucket_is_reported_and_delays_no_commit() {
     }
     lab.assignment.repository = working;
     assert_eq!(archiver.catches_up(&lab).await.problem, None);
-    assert_restores(&lab).await;
+    lab.assert_restores().await;
 }
 
 #[tokio::test]
@@ -102,7 +83,7 @@ async fn purged_logs_come_from_a_replica_or_become_a_reported_gap() {
     write_and_purge(&lab, 1, 1).await;
     let archiver = lab.archiver();
     archiver.catches_up(&lab).await;
-    assert_restores(&lab).await;
+    lab.assert_restores().await;
     drop(archiver);
 
     write_and_purge(&lab, 21, 2).await;
@@ -139,7 +120,7 @@ async fn transactions_that_an_asynchronous_failover_loses_become_void() {
     let summary = archiver.reports(&lab, "void transactions", |it| it.open && !it.void.is_empty()).await;
     assert_eq!(summary.void.count(), 5);
     assert!(summary.backups.iter().all(|it| it.problem.is_some() == (it.id == lost.id)), "{summary:?}");
-    assert_eq!(assert_restores(&lab).await, first.id);
+    assert_eq!(lab.assert_restores().await, first.id);
 }
 
 #[tokio::test]
@@ -151,12 +132,8 @@ async fn interrupted_backup_leaves_nothing_that_counts() {
     assert_failed(&lab.back_up(&[]).await, "the table app.legacy uses MyISAM");
     lab.primary().query("DROP TABLE app.legacy").await.unwrap();
 
-    // One transaction of 100 MB that cannot be compressed.
-    let rows = "SET cte_max_recursion_depth = 100000; INSERT INTO app.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL \
-        SELECT i + 1 FROM n WHERE i < 25000) SELECT i + 1000, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), \
-        RANDOM_BYTES(1024), RANDOM_BYTES(1024)) FROM n";
     let first = lab.back_up(&[]).await.backup.unwrap();
-    lab.slow_query(rows).await;
+    lab.insert_noise(100).await;
     let mut job = lab.job(&[]);
     job.reaches(&lab, "uploading: ").await;
     job.process.kill().unwrap();
@@ -168,7 +145,7 @@ async fn interrupted_backup_leaves_nothing_that_counts() {
     lab.assignment.revision = "after the failures".into();
     assert_eq!(archiver.reports(&lab, "the backups", |it| it.open).await.backups.len(), 1);
     archiver.catches_up(&lab).await;
-    assert_eq!(assert_restores(&lab).await, first.id);
+    assert_eq!(lab.assert_restores().await, first.id);
 
     lab.topology.servers[1].restart().await.unwrap();
     lab.topology.servers[1].query("START REPLICA").await.unwrap();
@@ -181,7 +158,7 @@ async fn interrupted_backup_leaves_nothing_that_counts() {
     archiver.catches_up(&lab).await;
     archiver.reports(&lab, "the second backup", |it| it.backups.len() == 2).await;
     assert_eq!(fs::read_dir(lab.objects().join("backups")).unwrap().count(), 2, "leftovers are pruned");
-    assert_eq!(assert_restores(&lab).await, second.id);
+    assert_eq!(lab.assert_restores().await, second.id);
 }
 
 #[tokio::test]
@@ -195,13 +172,8 @@ async fn damaged_backup_falls_back_to_an_older_one_and_a_damaged_archive_fails_t
     lab.insert(11..=20).await;
     archiver.catches_up(&lab).await;
     drop(archiver);
-    let flip = |path: &PathBuf| {
-        let mut bytes = fs::read(path).unwrap();
-        bytes[300] ^= 1;
-        fs::write(path, bytes).unwrap();
-    };
     flip(&lab.objects().join(format!("backups/{}/data.tar.zst.age.0000001", second.id)));
-    assert_eq!(assert_restores(&lab).await, first.id);
+    assert_eq!(lab.assert_restores().await, first.id);
 
     let mut wrong = lab.assignment.repository.clone();
     wrong.identity = Some(Password(OTHER_IDENTITY.into()));

@@ -4,7 +4,7 @@ use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
     ops::RangeInclusive,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -13,7 +13,8 @@ use baton::{
         format::{FORMAT, History},
         plan::Target,
         protocol::{
-            ASSIGN, ArchiveReport, Assignment, BackupResult, RestoreRequest, Server as Login, Sources, Summary,
+            ASSIGN, ArchiveReport, Assignment, BackupResult, RestoreOrder, RestoreRequest, Server as Login, Sources,
+            Summary,
         },
         repository::Settings,
         retention::Retention,
@@ -21,7 +22,8 @@ use baton::{
     },
     core::{
         instances::protocol::{
-            Account, AccountRole, Accounts, CONTROL_PORT, CloneRequest, Password, Phase, RESTORE, Restored, TLS_NAME,
+            Account, AccountRole, Accounts, CONTROL_PORT, CloneRequest, Password, Phase, RESTORE, Report, Restored,
+            TLS_NAME,
         },
         model::gtid::GtidSet,
     },
@@ -170,6 +172,50 @@ impl Lab {
         Pod::start(self.series, 7, &self.authority, &config(self.config))
     }
 
+    /// Starts the archiver, and makes the first backup.
+    pub(super) async fn protect(&mut self) -> Archiver {
+        let archiver = self.archiver();
+        archiver.catches_up(self).await;
+        self.back_up(&[]).await.backup.unwrap();
+        archiver.reports(self, "a range", |it| it.open).await;
+        archiver
+    }
+
+    /// Restores the latest state, and compares it with the primary. Returns the ID of the backup that was used.
+    pub(super) async fn assert_restores(&self) -> String {
+        let pod = self.pod();
+        let restored = self.restore(&pod, Target::Latest).await.unwrap();
+        assert_eq!(pod.sql("SELECT @@gtid_executed").await.parse(), Ok(executed(self.primary()).await));
+        assert_eq!(pod.sql(CHECKSUMS).await, self.checksums().await);
+        restored.backup
+    }
+
+    /// Inserts one transaction of this many megabytes that cannot be compressed.
+    pub(super) async fn insert_noise(&self, megabytes: u32) {
+        let rows = format!(
+            "SET cte_max_recursion_depth = 100000; INSERT INTO app.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 \
+             FROM n WHERE i < {megabytes} * 250) SELECT i + 100000, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), \
+             RANDOM_BYTES(1024), RANDOM_BYTES(1024)) FROM n"
+        );
+        self.slow_query(&rows).await;
+    }
+
+    pub(super) fn order(&self, target: Target) -> RestoreOrder {
+        order(self.assignment.repository.clone(), target)
+    }
+
+    /// Makes a restored server the only one of a cluster that has a history of its own.
+    pub(super) async fn follow(&mut self, pod: &Pod, history: &str) {
+        pod.sql("SET GLOBAL read_only = OFF").await;
+        let (donor, user, password) = (pod.address(), "operator".into(), Password("new-password".into()));
+        let sources = &mut self.assignment.sources;
+        sources.primary = Some(Login(CloneRequest { donor, user, password, ..login(&self.topology.servers[0]).0 }));
+        sources.replicas.clear();
+        let (id, uid, origin) = (history.to_owned(), history.to_owned(), Some("a restore".to_owned()));
+        self.assignment.history =
+            History { id, uid, created: Timestamp::now(), origin, ..self.assignment.history.clone() };
+    }
+
     /// Asks a manager to restore, and returns the result once its server runs, or else its problem.
     pub(super) async fn restore(&self, pod: &Pod, target: Target) -> Result<Restored, String> {
         restore(pod, self.assignment.repository.clone(), target).await
@@ -177,15 +223,59 @@ impl Lab {
 }
 
 pub(super) async fn restore(pod: &Pod, repository: Settings, target: Target) -> Result<Restored, String> {
+    Ok(execute(pod, &order(repository, target)).await?.restored.unwrap())
+}
+
+pub(super) fn order(repository: Settings, target: Target) -> RestoreOrder {
     let (user, password) = ("operator".into(), Password("new-password".into()));
     let ensure = vec![Account { user, password, role: AccountRole::Operator, fingerprint: "1".into() }];
     let request = RestoreRequest { repository, history: None, target, accounts: Accounts { ensure, drop: Vec::new() } };
+    RestoreOrder { request, requested: None, skip: GtidSet::default(), automatic: None }
+}
+
+/// Sends an order, and returns the report once the server runs, or else the problem.
+pub(super) async fn execute(pod: &Pod, order: &RestoreOrder) -> Result<Report, String> {
     pod.reaches(Phase::Waiting).await;
-    pod.request(RESTORE, &request).await;
+    pod.request(RESTORE, order).await;
+    outcome(pod).await
+}
+
+pub(super) async fn outcome(pod: &Pod) -> Result<Report, String> {
     let report =
         pod.reports("the end of the restore", |it| ![Phase::Bootstrapping, Phase::Starting].contains(&it.phase)).await;
     assert_eq!(report.has_data, report.phase == Phase::Running, "{report:?}");
-    report.problem.map_or_else(|| Ok(report.restored.unwrap()), |problem| Err(problem.message))
+    report.problem.clone().map_or(Ok(report), |problem| Err(problem.message))
+}
+
+/// Returns the peak resident memory of a process in MiB, or 0 if it has ended.
+pub(super) fn peak_mib(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("0");
+    line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
+}
+
+/// Changes one bit of a stored object.
+pub(super) fn flip(path: &Path) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[300] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+/// A small file system over a directory.
+pub(super) struct Tiny(pub(super) String);
+
+impl Tiny {
+    pub(super) fn mount(folder: &Path, size: &str) -> Self {
+        let folder = folder.display().to_string();
+        run("mount", &["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs", &folder]).unwrap();
+        Self(folder)
+    }
+}
+
+impl Drop for Tiny {
+    fn drop(&mut self) {
+        run("umount", &["--lazy", &self.0]).unwrap();
+    }
 }
 
 /// A process that takes assignments.

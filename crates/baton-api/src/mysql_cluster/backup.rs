@@ -51,7 +51,7 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rate: Option<Quantity>,
 
-    /// CPU and memory of a backup Job, which runs a small mysqld. Default: requests of 100m CPU and 512Mi of memory.
+    /// CPU and memory of a backup Job, which runs mysqld. The memory sets the buffer pool of a restore test. Default: requests of 100m CPU and 512Mi of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 }
@@ -86,6 +86,13 @@ pub struct Repository {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = NAME))]
     pub service_account_name: Option<String>,
+
+    /// URL of an HTTP proxy for the requests to the bucket, for example `http://proxy:3128`. Default: none.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 300))]
+    #[x_kube(validation = storage_names::ENDPOINT)]
+    pub proxy_url: Option<String>,
 }
 
 const NAME: &str = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
@@ -153,7 +160,7 @@ pub struct Gcs {
     #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 
-    /// Name of a Secret in this namespace with the key service-account.json. Default: workload identity.
+    /// Name of a Secret in this namespace with the key service-account.json, and optionally ca.crt. Default: workload identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = NAME))]
     pub secret_name: Option<String>,
@@ -181,7 +188,7 @@ pub struct Azure {
     #[x_kube(validation = storage_names::PREFIX)]
     pub prefix: Option<String>,
 
-    /// Name of a Secret in this namespace with the key account-key or sas-token. Default: workload identity.
+    /// Name of a Secret in this namespace with the key account-key or sas-token, and optionally ca.crt. Default: workload identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = NAME))]
     pub secret_name: Option<String>,
@@ -311,8 +318,8 @@ pub struct RestoreTarget {
     #[schemars(length(max = 40), extend("format" = "date-time"))]
     pub time: Option<String>,
 
-    /// GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop prints that of a DROP or
-    /// TRUNCATE.
+    /// GTID of the first transaction to leave out, as UUID:NUMBER. kubectl baton find-drop and find-changes print
+    /// those.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 100),

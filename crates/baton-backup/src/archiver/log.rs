@@ -1,37 +1,50 @@
 //! The archiver's position, and the manifests that record it.
 
-use baton_core::model::gtid::GtidSet;
+use baton_core::{instances::settings::Config, model::gtid::GtidSet};
 use jiff::Timestamp;
 
 use super::spool::Spool;
 use crate::{
     Result,
     catalog::Catalog,
-    format::{self, EpochStart, FORMAT, Head, Position, Segment},
+    findings::Finding,
+    format::{self, EpochStart, FORMAT, Position, Segment, StoredSegment},
+    head::{self, Checkpoint},
     repository::Repository,
 };
+
+/// Number of losses whose last position the head keeps.
+const LOSSES_MAX: usize = 4;
 
 /// The end of the archive, as one archiver knows it.
 #[derive(Debug)]
 pub(super) struct Log {
     pub(super) position: Position,
+    pub(super) checkpoint: Checkpoint,
+    heads: head::Writer,
     /// The transactions that the repository may have. An upload can succeed although its request has failed.
     attempted: GtidSet,
     /// Whether the position has jumped since it was last stored.
-    broken: bool,
+    pub(super) broken: bool,
 }
 
 impl Log {
-    /// Continues an archive. A new one starts at the newest backup that the primary has, or else at the present.
-    pub(super) fn resume(catalog: &Catalog, executed: &GtidSet) -> Self {
+    /// Continues an archive. A new one starts at the newest backup that the primary has, or else at `beginning`.
+    pub(super) fn resume(catalog: &Catalog, executed: &GtidSet, beginning: &GtidSet) -> Self {
         let void = catalog.void();
         let backups = catalog.backups.iter().rev().map(|entry| &entry.manifest.gtids);
-        let start = || backups.into_iter().find(|gtids| executed.contains(gtids)).unwrap_or(executed).clone();
+        let start = || backups.into_iter().find(|gtids| executed.contains(gtids)).unwrap_or(beginning).clone();
         let gtids = catalog.end().map_or_else(start, |end| void.surviving(end));
         let attempted = catalog.spans.iter().fold(gtids.clone(), |all, span| all.union(&void.surviving(&span.end)));
         let (sequence, until) = catalog.end().map(|end| (end.sequence, end.until)).unwrap_or_default();
         let position = Position { sequence, gtids, until, epoch: 0, version: String::new(), void: void.0, start: None };
-        let mut log = Self { position, attempted, broken: false };
+        let mut log = Self {
+            position,
+            checkpoint: catalog.checkpoint.clone(),
+            heads: head::Writer::default(),
+            attempted,
+            broken: false,
+        };
         // The key may have changed.
         log.end_span();
         log
@@ -55,17 +68,62 @@ impl Log {
         (position.epoch, position.start) = (epoch, Some(EpochStart { time, gtids: executed.clone() }));
     }
 
-    /// Marks the archived transactions that the writable primary lacks as void. Returns whether there are any.
+    /// Returns the archived transactions that the writable primary lacks.
+    pub(super) fn lost(&self, executed: &GtidSet) -> GtidSet {
+        self.attempted.subtract(executed)
+    }
+
+    /// Keeps the time up to which the primary had the transactions that it is about to lose. No segment has an idle time.
+    fn end_timeline(&mut self) {
+        let ends = &mut self.checkpoint.before_losses;
+        ends.push(Position { start: None, ..self.position.clone() });
+        ends.drain(..ends.len().saturating_sub(LOSSES_MAX));
+    }
+
+    /// Marks the lost transactions as void. Returns whether there are any.
     pub(super) fn void_lost(&mut self, executed: &GtidSet) -> bool {
-        let lost = self.attempted.subtract(executed);
+        let lost = self.lost(executed);
         if lost.is_empty() {
             return false;
         }
-        tracing::warn!(%lost, "the primary lacks archived transactions; restores will leave them out");
+        tracing::warn!(%lost, "the primary lacks archived transactions; restores of later times leave them out");
+        self.end_timeline();
         (self.position.gtids, self.attempted) = (self.position.gtids.subtract(&lost), self.attempted.subtract(&lost));
         self.position.void.push(lost);
         self.end_span();
         true
+    }
+
+    /// Marks everything as void, and starts again at the present, because the primary uses GTIDs a second time.
+    pub(super) fn start_over(&mut self, executed: &GtidSet) {
+        self.end_timeline();
+        self.position.void.push(std::mem::replace(&mut self.attempted, executed.clone()));
+        (self.position.gtids, self.checkpoint.witness) = (executed.clone(), None);
+        self.end_span();
+    }
+
+    /// Records that no backup so far gives the exact data of later times.
+    pub(super) async fn record_break(
+        &mut self,
+        repository: &Repository,
+        only_on: Option<String>,
+        reason: &str,
+    ) -> Result<()> {
+        Finding::now(self.position.until, only_on).store(repository, reason).await?;
+        self.broken = true;
+        Ok(())
+    }
+
+    /// Records that the primary `server` has begun or ceased to filter its binary log.
+    pub(super) async fn note_filter(&mut self, repository: &Repository, filters: bool, server: &str) -> Result<()> {
+        if filters != self.checkpoint.filtered_since.is_some() {
+            let since = self.checkpoint.filtered_since.unwrap_or(self.position.until);
+            Finding::now(since, Some(server.to_owned()))
+                .store(repository, "the primary has filtered its binary log")
+                .await?;
+            (self.checkpoint.filtered_since, self.broken) = (filters.then_some(since), true);
+        }
+        Ok(())
     }
 
     /// Continues after transactions that no server has in its binary log.
@@ -76,7 +134,18 @@ impl Log {
     }
 
     /// Uploads a segment. `now` is the primary's time, beyond which a commit time from another server does not count.
-    pub(super) async fn append(&mut self, repository: &Repository, spool: Spool, now: Timestamp) -> Result<()> {
+    pub(super) async fn append(
+        &mut self,
+        repository: &Repository,
+        spool: Spool,
+        now: Timestamp,
+        options: &Config,
+    ) -> Result<()> {
+        if spool.needs_its_host {
+            self.record_break(repository, None, "a statement has used a keyring, or a file outside the data directory")
+                .await?;
+        }
+        let (witness, bytes) = (spool.witness.clone(), spool.bytes as u64);
         let end = Position {
             sequence: self.position.sequence + 1,
             gtids: self.position.gtids.union(&spool.gtids),
@@ -89,15 +158,18 @@ impl Log {
         let data = repository.write_blob(&format::segment_stem(&name), copy).await?;
         let segment = Segment { format: FORMAT, after: self.position.gtids.clone(), end, first_commit, drops, data };
         self.attempted = self.attempted.union(&segment.end.gtids);
-        repository.write(&format::segment_manifest(&name), &segment).await?;
+        let stored = StoredSegment { segment, options: Some(options.clone()) };
+        repository.write(&format::segment_manifest(&name), &stored).await?;
         tracing::debug!(name, "archived a segment");
-        self.position = segment.end;
+        self.position = stored.segment.end;
+        self.checkpoint.witness = witness.or(self.checkpoint.witness.take());
+        self.checkpoint.bytes += bytes;
         Ok(())
     }
 
     /// Stores the position as the head. Returns whether it has jumped since the last call.
     pub(super) async fn store(&mut self, repository: &Repository) -> Result<bool> {
-        repository.write(format::HEAD, &Head { format: FORMAT, end: self.position.clone() }).await?;
+        self.heads.write(repository, &self.position, &self.checkpoint).await?;
         Ok(std::mem::take(&mut self.broken))
     }
 }

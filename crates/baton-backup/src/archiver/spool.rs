@@ -10,7 +10,7 @@ use baton_core::model::gtid::GtidSet;
 use baton_mysql::binlog::transactions::{Format, TransactionEvent};
 use jiff::Timestamp;
 
-use crate::drops;
+use crate::{head::Witness, statement};
 
 /// Size from which a segment takes no further transaction, in bytes.
 const SEGMENT_BYTES: usize = 16 << 20;
@@ -19,11 +19,14 @@ const SEGMENT_BYTES: usize = 16 << 20;
 #[derive(Debug)]
 pub(super) struct Spool {
     file: BufWriter<File>,
-    bytes: usize,
+    pub(super) bytes: usize,
     pub(super) gtids: GtidSet,
     pub(super) first_commit: Timestamp,
     pub(super) last_commit: Timestamp,
     pub(super) drops: u64,
+    /// Whether a statement needs something that a restored server lacks.
+    pub(super) needs_its_host: bool,
+    pub(super) witness: Option<Witness>,
 }
 
 impl Spool {
@@ -34,7 +37,7 @@ impl Spool {
         let mut file = BufWriter::new(file);
         file.write_all(&format.file_header())?;
         let (gtids, first_commit, last_commit) = Default::default();
-        Ok(Self { file, bytes: 0, gtids, first_commit, last_commit, drops: 0 })
+        Ok(Self { file, bytes: 0, gtids, first_commit, last_commit, drops: 0, needs_its_host: false, witness: None })
     }
 
     pub(super) fn add(&mut self, event: &TransactionEvent) -> io::Result<()> {
@@ -45,9 +48,10 @@ impl Spool {
             }
             self.gtids.insert(&transaction.source, transaction.number);
         }
-        let drops =
-            event.statement.as_ref().is_some_and(|(database, text)| !drops::affected(database, text).is_empty());
-        self.drops += u64::from(drops);
+        if let Some((database, text)) = &event.statement {
+            self.drops += u64::from(!statement::affected(database, text).is_empty());
+            self.needs_its_host |= statement::needs_its_host(text);
+        }
         self.bytes += event.bytes.len();
         self.file.write_all(&event.bytes)
     }

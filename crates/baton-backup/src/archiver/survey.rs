@@ -1,47 +1,141 @@
 //! Reads the repository now and then, applies retention, and summarizes what can be restored.
+//!
+//! A scan lists all objects, and finds those that were deleted. That takes minutes in a long history, whose outline is
+//! therefore kept, and is updated at its ends in the meantime.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 
 use baton_core::model::version::Version;
 use jiff::Timestamp;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Archiver, RETRY};
 use crate::{
     Result,
-    catalog::Catalog,
-    inventory,
+    catalog::{Catalog, Reach},
+    estimate::Basis,
+    inventory, locate,
+    plan::Target,
     protocol::{Assignment, Need, Stored, Summary},
     prune,
     repository::Repository,
 };
 
-/// Time between two surveys while nothing changes. A survey lists all objects, and finds those that were deleted.
+/// Time between two surveys while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(900);
+/// Duration up to which a scan is repeated for every survey.
+const QUICK: Duration = Duration::from_secs(3);
+/// The pause between two longer scans, as a multiple of their duration.
+const SCAN_PAUSE: u32 = 30;
 /// Limits of a summary.
 const BACKUPS_MAX: usize = 1000;
 const RANGES_MAX: usize = 32;
 const WARNINGS_MAX: usize = 3;
 
 pub(super) async fn run(archiver: &Archiver, repository: &Repository) -> Infallible {
+    let mut survey = Survey { archiver, repository, outline: None };
     loop {
-        let assignment = archiver.assignment();
-        let (pause, unpassed) = match Box::pin(survey(archiver, repository, &assignment)).await {
-            Ok(catalog) => {
-                let newest = catalog.backups.last().map(|entry| entry.manifest.time);
-                (INTERVAL, newest.filter(|time| catalog.end().is_none_or(|end| end.until < *time)))
+        let (assignment, started) = (archiver.assignment(), Instant::now());
+        let meanwhile = async {
+            sleep(QUICK).await;
+            survey.keep_current(false).await
+        };
+        let scanned = tokio::select! {
+            scanned = Box::pin(scan(repository, &assignment)) => scanned,
+            never = Box::pin(meanwhile) => match never {},
+        };
+        let took = started.elapsed();
+        match scanned {
+            Ok(outline) if took >= QUICK => {
+                survey.outline = Some(outline);
+                tokio::select! {
+                    () = sleep(INTERVAL.max(took * SCAN_PAUSE)) => {}
+                    never = Box::pin(survey.keep_current(true)) => match never {},
+                }
             }
+            scanned => Box::pin(survey.conclude(scanned, &assignment, true)).await,
+        }
+    }
+}
+
+async fn scan(repository: &Repository, assignment: &Assignment) -> Result<Catalog> {
+    repository.renew(&assignment.repository)?;
+    inventory::outline(repository).await
+}
+
+struct Survey<'a> {
+    archiver: &'a Archiver,
+    repository: &'a Repository,
+    /// The result of the last long scan, with the updates since.
+    outline: Option<Catalog>,
+}
+
+impl Survey<'_> {
+    async fn keep_current(&mut self, prunes: bool) -> Infallible {
+        loop {
+            let assignment = self.archiver.assignment();
+            let catalog = match &self.outline {
+                Some(outline) => Box::pin(inventory::refresh(self.repository, outline)).await,
+                None => Box::pin(locate::near(self.repository, &Target::Latest, &[])).await,
+            };
+            Box::pin(self.conclude(catalog, &assignment, prunes)).await;
+        }
+    }
+
+    /// Reports a catalog, and waits until the next is needed.
+    async fn conclude(&mut self, catalog: Result<Catalog>, assignment: &Assignment, prunes: bool) {
+        let reported = async { self.report(catalog?, assignment, prunes).await };
+        let (pause, unpassed) = match reported.await {
+            Ok(unpassed) => (INTERVAL, unpassed),
             Err(error) => {
-                archiver.state().survey_problem = Some(error);
+                self.archiver.state().survey_problem = Some(error);
                 (RETRY, None)
             }
         };
         tokio::select! {
             () = sleep(pause) => {}
-            () = archiver.changed.notified() => {}
-            () = archiver.until(|new| new.revision != assignment.revision) => {}
-            () = passes(archiver, unpassed) => {}
+            () = self.archiver.changed.notified() => {}
+            () = self.archiver.until(|new| new.revision != assignment.revision) => {}
+            () = passes(self.archiver, unpassed) => {}
         }
+    }
+
+    /// Returns the time of the newest backup, if the archive has not passed it.
+    async fn report(
+        &mut self,
+        mut catalog: Catalog,
+        assignment: &Assignment,
+        prunes: bool,
+    ) -> Result<Option<Timestamp>> {
+        let pruned = if prunes {
+            Box::pin(prune::run(self.repository, &catalog, assignment.retention)).await
+        } else {
+            Ok(false)
+        };
+        if pruned != Ok(false) {
+            // Some stores keep listing an empty directory, so the expired backups are read again.
+            let expired =
+                assignment.retention.expired(&catalog, Timestamp::now()).map(|it| it.backups).unwrap_or_default();
+            catalog.backups.retain(|entry| !expired.contains(&entry.manifest.id));
+            catalog = Box::pin(inventory::refresh(self.repository, &catalog)).await?;
+        }
+        let partial = !prunes && self.outline.is_none();
+        let mut summary = Summary { revision: assignment.revision.clone(), partial, ..summarize(&catalog) };
+        if let Err(error) = pruned {
+            tracing::warn!(%error, "failed to apply the retention rules");
+            summary.warnings.insert(0, format!("retention failed: {error}"));
+        }
+        let usable = Vec::from_iter(catalog.backups.iter().filter(|entry| catalog.problem(entry).is_none()));
+        let basis = Basis::read(self.repository, &usable).await?;
+        let mut state = self.archiver.state();
+        (state.report.summary, state.survey_problem, state.basis) = (Some(summary), None, basis);
+        if state.report.archived.is_none() {
+            state.report.sealed = catalog.checkpoint.sealed;
+        }
+        let newest = catalog.backups.last().map(|entry| entry.manifest.time);
+        let unpassed = newest.filter(|time| catalog.end().is_none_or(|end| end.until < *time));
+        self.outline = self.outline.is_some().then_some(catalog);
+        Ok(unpassed)
     }
 }
 
@@ -58,29 +152,16 @@ async fn passes(archiver: &Archiver, time: Option<Timestamp>) {
     }
 }
 
-async fn survey(archiver: &Archiver, repository: &Repository, assignment: &Assignment) -> Result<Catalog> {
-    let mut catalog = inventory::load(repository).await?;
-    let pruned = prune::run(repository, &catalog, assignment.retention).await;
-    if pruned != Ok(false) {
-        catalog = inventory::load(repository).await?;
-    }
-    let mut summary = Summary { revision: assignment.revision.clone(), ..summarize(&catalog) };
-    if let Err(error) = pruned {
-        tracing::warn!(%error, "failed to apply the retention rules");
-        summary.warnings.insert(0, format!("retention failed: {error}"));
-    }
-    let mut state = archiver.state();
-    (state.report.summary, state.survey_problem) = (Some(summary), None);
-    Ok(catalog)
-}
-
 fn summarize(catalog: &Catalog) -> Summary {
     let reaches = catalog.reaches();
-    let current: Vec<_> = reaches.iter().filter(|reach| catalog.is_current(reach)).collect();
+    let is_exact = |reach: &&Reach<'_>| catalog.is_current(reach) && reach.exact_until.is_none();
+    let current: Vec<_> = reaches.iter().filter(is_exact).collect();
     let series = |version: &str| version.parse::<Version>().ok().map(|version| version.series());
     // The first backup waits for the archive, so that it cannot lie before the archive's start.
     let need = catalog.end().and_then(|end| match current.last() {
-        None if reaches.is_empty() => Some(Need::NoBackup),
+        None if catalog.backups.iter().all(|entry| catalog.flaw(entry).is_some()) => Some(Need::NoBackup),
+        // No backup helps against a filter.
+        None if catalog.checkpoint.filtered_since.is_some() && reaches.iter().any(|it| catalog.is_current(it)) => None,
         None => Some(Need::Gap),
         Some(newest) => (series(&newest.backup.version) < series(&end.version)).then_some(Need::Upgraded),
     });
@@ -99,6 +180,7 @@ fn summarize(catalog: &Catalog) -> Summary {
         backups: last(stored.collect(), BACKUPS_MAX),
         void: catalog.void().since(0),
         warnings: last(catalog.flaws(), WARNINGS_MAX),
+        partial: false,
     }
 }
 

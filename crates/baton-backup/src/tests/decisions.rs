@@ -7,6 +7,7 @@ use crate::{
     Kind,
     catalog::{Catalog, Entry, Span},
     cut::{Cutter, Verdict},
+    findings::Finding,
     format::{Blob, EpochStart, FORMAT, Segment},
     plan::Target,
     retention::Retention,
@@ -113,6 +114,32 @@ fn backup_with_lost_transactions_is_used_only_by_name() {
         }
         assert_eq!(ways(&catalog, &Target::Backup("b020".into())), "b020");
     }
+}
+
+#[test]
+fn time_before_a_loss_has_the_transactions_that_were_lost_later() {
+    let reset = after_loss("1-20", span("1-3", "1-40", 40));
+    let mut catalog = catalog(&[(10, "1-10"), (30, "1-30")], vec![span("1-5", "1-20", 20), reset]);
+    catalog.backups[1].manifest.timeline = 1;
+    assert_eq!(ranges(&catalog), [(10, 20), (30, 40)]);
+    assert_eq!([15, 25, 35].map(|time| ways(&catalog, &Target::Time(at(time)))), ["b010", "refused", "b030"]);
+    assert_eq!(replay(&catalog, &Target::Time(at(12)), &[&[6, 7, 8, 9, 10, 11, 12, 13]]).as_deref(), Ok("1-12"));
+    catalog.checkpoint.before_losses.push(position(20, "1-20", 26));
+    assert_eq!((ranges(&catalog), ways(&catalog, &Target::Time(at(25))).as_str()), (vec![(10, 26), (30, 40)], "b010"));
+    let expired =
+        |window_ms, min_backups| Retention { window_ms, min_backups }.expired(&catalog, at(50)).unwrap().backups.len();
+    assert_eq!([expired(15_000, 1), expired(0, 2), expired(0, 1)], [0, 0, 1]);
+}
+
+#[test]
+fn findings_limit_the_ranges_and_mark_the_plans_beyond_them() {
+    let mut catalog = catalog(&[(10, "1-10"), (20, "1-20"), (30, "1-30")], vec![span("1-5", "1-40", 40)]);
+    catalog.findings.push(Finding::Break { before: "b025".into(), after: at(15), only_on: None });
+    assert_eq!(ranges(&catalog), [(10, 15), (30, 40)]);
+    let inexact = |time| catalog.plans(&Target::Time(at(time))).unwrap()[0].inexact_after;
+    assert_eq!([12, 22, 32].map(inexact), [None, Some(at(15)), None]);
+    catalog.findings.push(Finding::Rejected("b030".into()));
+    assert_eq!((ranges(&catalog), ways(&catalog, &Target::Backup("b030".into())).as_str()), (vec![(10, 15)], "b030"));
 }
 
 #[test]

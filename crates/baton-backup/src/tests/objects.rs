@@ -11,7 +11,7 @@ use super::{at, backup, position, set};
 use crate::{
     Kind, Progress, data,
     format::{self, Backup, FORMAT, Head, History, Position, Segment},
-    inventory,
+    inventory, locate,
     plan::Target,
     prune,
     repository::{Repository, Settings},
@@ -198,4 +198,45 @@ async fn segment_without_one_of_its_parts_ends_the_range() {
         assert_eq!(until().await, at(10));
         fs::rename(folder.path().join("away"), &part).unwrap();
     }
+}
+
+#[tokio::test]
+async fn updated_outline_and_partial_catalogs_agree_with_the_whole_one() {
+    let folder = TempDir::new().unwrap();
+    let repository = open(folder.path(), None);
+    let shape = |catalog: &crate::catalog::Catalog| {
+        let spans =
+            Vec::from_iter(catalog.spans.iter().map(|span| (span.ends().names, span.after.clone(), span.end.clone())));
+        (spans, catalog.ranges(), catalog.backups.len())
+    };
+    let mut outline = inventory::outline(&repository).await.unwrap();
+    for last in [40, 41, 700, 1400] {
+        for sequence in outline.end().map_or(2, |end| u32::try_from(end.sequence).unwrap() + 1)..=last {
+            store_segment(&repository, sequence, 32).await;
+        }
+        store(&repository, backup((last * 5 - 7).into(), &format!("1-{}", last * 5 - 7)), 32).await;
+        let retention = Retention { window_ms: 5_000_000, min_backups: 1 };
+        prune::run(&repository, &inventory::refresh(&repository, &outline).await.unwrap(), retention).await.unwrap();
+        outline = inventory::refresh(&repository, &outline).await.unwrap();
+        assert_eq!(shape(&outline), shape(&inventory::load(&repository).await.unwrap()));
+    }
+    for target in [Target::Latest, Target::Time(at(199)), Target::Time(at(3600)), Target::Before(set("5000"))] {
+        let near = locate::near(&repository, &target, &[]).await.unwrap();
+        assert_eq!(near.plans(&target).unwrap()[0].backup, outline.plans(&target).unwrap()[0].backup, "{target:?}");
+    }
+}
+
+#[tokio::test]
+async fn deleted_history_leaves_no_object() {
+    let folder = TempDir::new().unwrap();
+    let (prefix, finding) = (open(folder.path(), None), crate::findings::Finding::now(at(5), Some("uuid".into())));
+    for repository in ["shop-1", "shop-2"].map(|id| prefix.history(id)) {
+        store(&repository, backup(7, "1-7"), 64).await;
+        store_segment(&repository, 2, 32).await;
+        finding.store(&repository, "a test").await.unwrap();
+        repository.write(format::HEAD, &Head { format: FORMAT, end: position(2, "1-10", 10) }).await.unwrap();
+    }
+    prune::history(&prefix.history("shop-1")).await.unwrap();
+    assert!(!folder.path().join("p/shop-1").exists());
+    assert_eq!(inventory::load(&prefix.history("shop-2")).await.unwrap().findings, [finding]);
 }

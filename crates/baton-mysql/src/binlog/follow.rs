@@ -6,14 +6,22 @@ use std::{
     time::Duration,
 };
 
-use mysql_async::{BinlogStream, BinlogStreamRequest, Sid};
+use mysql_async::{Row, Sid};
 use tokio::time::timeout;
 
 use super::{
-    STEP_MS, next,
+    STEP_MS,
+    dump::Dump,
     transactions::{Piece, Splitter},
 };
-use crate::{dialect::binlog, error::SessionError, options::Options, rows::Named, session::Session};
+use crate::{
+    dialect::binlog,
+    error::SessionError,
+    options::Options,
+    rows::Named,
+    session::{ConnectionHints, Session},
+    unlogged::Rows,
+};
 use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
@@ -44,7 +52,11 @@ pub struct Position {
 
 /// A session on a server with MySQL 8.0 or later.
 #[derive(Debug)]
-pub struct Source(Session);
+pub struct Source {
+    session: Session,
+    addr: ServerAddr,
+    options: Box<Options>,
+}
 
 impl Source {
     /// Connects.
@@ -52,17 +64,18 @@ impl Source {
     /// # Errors
     /// The connection fails, or the server's version has no transaction lengths in its binary log.
     pub async fn connect(addr: &ServerAddr, options: &Options) -> Result<Self, SessionError> {
-        let session = Box::pin(Session::connect_for_large_events(addr, options)).await?;
+        let hints = ConnectionHints::default();
+        let session = Box::pin(Session::connect(addr, options, &hints, "baton/archive", options.connect_ms)).await?;
         if session.version.flavor != Flavor::MySql || !session.version.has_clone() {
             return Err(unusable(&format!("it runs {}, but backups need MySQL 8.0.27 or later", session.version)));
         }
-        Ok(Self(session))
+        Ok(Self { session, addr: addr.clone(), options: Box::new(options.clone()) })
     }
 
     /// Returns the server's version.
     #[must_use]
     pub fn version(&self) -> Version {
-        self.0.version
+        self.session.version
     }
 
     /// Reads the position.
@@ -70,7 +83,7 @@ impl Source {
     /// # Errors
     /// The query fails, or the server does not use GTIDs. The session must then be dropped.
     pub async fn position(&mut self) -> Result<Position, SessionError> {
-        let results = self.0.query("the query for the GTID position", binlog::POSITION, 4, QUERY_MS).await?;
+        let results = self.session.query("the query for the GTID position", binlog::POSITION, 4, QUERY_MS).await?;
         let text = |name: &str| results.iter().flatten().find_map(|row| Named(row).text(&[name])).unwrap_or_default();
         if text("gtid_mode") != "ON" {
             return Err(unusable(&format!("its gtid_mode is {}; set it to ON", text("gtid_mode"))));
@@ -88,17 +101,43 @@ impl Source {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn follow(mut self, have: &GtidSet) -> Result<Follower, SessionError> {
-        self.0.query("SET @source_heartbeat_period", binlog::HEARTBEATS, 0, QUERY_MS).await?;
+    pub async fn follow(self, have: &GtidSet) -> Result<Follower, SessionError> {
+        let follower = self.follower(have).await;
+        self.session.close().await;
+        follower
+    }
+
+    /// Like [`Source::follow`], and keeps this session.
+    ///
+    /// # Errors
+    /// The request fails.
+    #[doc(hidden)]
+    pub async fn follower(&self, have: &GtidSet) -> Result<Follower, SessionError> {
         let text = have.to_string();
-        let request = BinlogStreamRequest::new(random_id()).with_gtid().with_gtid_set(sids(&text)?);
-        Ok(Follower { stream: self.0.dump(request, STEP_MS).await?, splitter: Splitter::default() })
+        let have = sids(&text)?;
+        let start = async {
+            let mut dump = Dump::connect(&self.addr, &self.options, self.session.tls).await?;
+            dump.execute(binlog::FOLLOWER).await?;
+            dump.request(random_id(), have).await.map(|()| dump)
+        };
+        let dump = within(STEP_MS, Box::pin(start)).await?;
+        Ok(Follower { dump, splitter: Splitter::default() })
+    }
+}
+
+impl Rows for Source {
+    type Error = SessionError;
+
+    async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>, SessionError> {
+        let value = |row: &Row, index| row.get_opt::<String, _>(index).and_then(Result::ok).unwrap_or_default();
+        let results = self.session.query("a query of the archiver", text, 1, QUERY_MS).await?;
+        Ok(results.iter().flatten().map(|row| (0..row.len()).map(|index| value(row, index)).collect()).collect())
     }
 }
 
 /// An endless stream of a server's transactions.
 pub struct Follower {
-    stream: BinlogStream,
+    dump: Dump,
     splitter: Splitter,
 }
 
@@ -116,8 +155,8 @@ impl Follower {
     pub async fn next(&mut self) -> Result<Piece, SessionError> {
         let read = async {
             loop {
-                let event = next(&mut self.stream).await?.ok_or_else(|| unusable("it ended the binary log stream"))?;
-                if let Some(piece) = self.splitter.push(&event).map_err(|error| unusable(&error.to_string()))? {
+                let event = within(STEP_MS, self.dump.event()).await?;
+                if let Some(piece) = self.splitter.push(event).map_err(|error| unusable(&error.to_string()))? {
                     return Ok(piece);
                 }
             }
@@ -125,6 +164,19 @@ impl Follower {
         let piece = timeout(Duration::from_millis(PIECE_MS), read).await;
         piece.unwrap_or_else(|_| Err(SessionError::silent("the binary log dump request", PIECE_MS)))
     }
+
+    /// Returns the name of the server's file from which the last piece came.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn file(&self) -> &str {
+        &self.splitter.file
+    }
+}
+
+async fn within<T>(limit_ms: u64, step: impl Future<Output = std::io::Result<T>>) -> Result<T, SessionError> {
+    let result = timeout(Duration::from_millis(limit_ms), step).await;
+    let result = result.map_err(|_| SessionError::silent("the binary log dump request", limit_ms))?;
+    result.map_err(|error| unusable(&error.to_string()))
 }
 
 /// Returns a server ID for one reader of a binary log.

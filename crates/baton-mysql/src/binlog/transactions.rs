@@ -10,9 +10,14 @@ use mysql_async::binlog::{
 
 use super::{MAGIC, bytes, gtid, kind};
 
-/// Offset of the event's length in its header.
+/// Offsets of the event's type and length in its header.
+pub(super) const KIND_AT: usize = 4;
 const LENGTH_AT: usize = 9;
 const CHECKSUM_LEN: usize = 4;
+/// Length of a format description event that lists no event types.
+const FORMAT_LEN_MIN: usize = 81;
+/// Most memory that is reserved for an event before it has been read, in bytes.
+const RESERVED_MAX: u64 = 1 << 20;
 /// Header flags: the event is in no source's binary log, and a reader may skip the event.
 const ARTIFICIAL: u16 = 0x20;
 const IGNORABLE: u16 = 0x80;
@@ -89,44 +94,67 @@ impl Format {
 }
 
 /// Assigns events to transactions.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Splitter {
+    format: FormatDescriptionEvent<'static>,
     /// Bytes of the current transaction that are still to come.
     remaining: u64,
-    /// Whether the last transaction was compressed. The driver follows it with its decompressed events.
-    compressed: bool,
+    /// The file that the last rotate event has named.
+    pub(super) file: String,
+}
+
+impl Default for Splitter {
+    fn default() -> Self {
+        Self { format: FormatDescriptionEvent::new(BinlogVersion::Version4), remaining: 0, file: String::new() }
+    }
 }
 
 impl Splitter {
     /// Returns the piece for an event, or `None` for an event that a replay does not need.
-    pub(super) fn push(&mut self, event: &Event) -> io::Result<Option<Piece>> {
-        let (header, inside) = (event.header(), self.remaining > 0);
-        let begins = match header.event_type_raw() {
-            other if kind::HEARTBEATS.contains(&other) => return Ok(None),
+    pub(super) fn push(&mut self, bytes: Vec<u8>) -> io::Result<Option<Piece>> {
+        // The driver's parsers trust the length in the header.
+        if length(&bytes) != bytes.len() as u64 || bytes.len() < BinlogEventHeader::LEN {
+            return Err(invalid_length());
+        }
+        let (code, inside) = (bytes[KIND_AT], self.remaining > 0);
+        match code {
+            _ if kind::HEARTBEATS.contains(&code) => return Ok(None),
             kind::FORMAT | kind::GTID | kind::GTID_TAGGED if inside => {
                 return Err(io::Error::other("the binary log has an incomplete transaction"));
             }
-            kind::FORMAT => {
-                let checksum = has_checksum(event.footer().get_checksum_alg().ok().flatten());
-                return Ok(Some(Piece::Format(Format {
-                    bytes: bytes(event)?,
-                    server_id: header.server_id(),
-                    checksum,
-                })));
+            kind::FORMAT => return self.start_file(&bytes).map(|format| Some(Piece::Format(format))),
+            kind::GTID | kind::GTID_TAGGED => {}
+            _ if inside => {}
+            kind::ROTATE => {
+                let name = without_checksum(&bytes).unwrap_or(&bytes).get(BinlogEventHeader::LEN + 8..);
+                self.file = String::from_utf8_lossy(name.unwrap_or_default()).into_owned();
+                return Ok(None);
             }
-            kind::GTID | kind::GTID_TAGGED => Some(self.begin(event)?),
-            _ if inside => None,
-            kind::STOP | kind::ROTATE | kind::PREVIOUS_GTIDS => return Ok(None),
-            other if self.compressed && other != kind::ANONYMOUS => return Ok(None),
-            other => {
-                return Err(io::Error::other(format!("the binary log has an event of type {other} without a GTID")));
-            }
-        };
+            kind::STOP | kind::PREVIOUS_GTIDS => return Ok(None),
+            _ => return Err(io::Error::other(format!("the binary log has an event of type {code} without a GTID"))),
+        }
+        if has_checksum(&self.format) && without_checksum(&bytes).is_none() {
+            return Err(io::Error::other("checksum mismatch in a binary log event"));
+        }
+        let begins = (!inside).then(|| self.begin(&Event::read(&self.format, &bytes[..])?)).transpose()?;
         let too_long = || io::Error::other("a transaction in the binary log is longer than its GTID event says");
-        self.remaining = self.remaining.checked_sub(header.event_size().into()).ok_or_else(too_long)?;
-        self.compressed = header.event_type_raw() == kind::PAYLOAD;
-        let statement = (header.event_type_raw() == kind::QUERY).then(|| statement(event)).transpose()?;
-        Ok(Some(Piece::Event(TransactionEvent { begins, ends: self.remaining == 0, statement, bytes: bytes(event)? })))
+        self.remaining = self.remaining.checked_sub(bytes.len() as u64).ok_or_else(too_long)?;
+        let statement =
+            (code == kind::QUERY).then(|| statement(&Event::read(&self.format, &bytes[..])?)).transpose()?;
+        Ok(Some(Piece::Event(TransactionEvent { begins, ends: self.remaining == 0, statement, bytes })))
+    }
+
+    fn start_file(&mut self, raw: &[u8]) -> io::Result<Format> {
+        if raw.len() < FORMAT_LEN_MIN {
+            return Err(invalid_length());
+        }
+        let event = Event::read(&self.format, raw)?;
+        self.format = event.read_event::<FormatDescriptionEvent<'_>>()?.into_owned().with_footer(event.footer());
+        Ok(Format {
+            bytes: bytes(&event)?,
+            server_id: event.header().server_id(),
+            checksum: has_checksum(&self.format),
+        })
     }
 
     fn begin(&mut self, event: &Event) -> io::Result<Transaction> {
@@ -139,8 +167,23 @@ impl Splitter {
     }
 }
 
-fn has_checksum(algorithm: Option<BinlogChecksumAlg>) -> bool {
-    algorithm == Some(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32)
+fn has_checksum(format: &FormatDescriptionEvent<'_>) -> bool {
+    format.footer().get_checksum_alg().ok().flatten() == Some(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32)
+}
+
+/// Returns an event without its checksum, or `None` if it does not end with a correct one.
+fn without_checksum(event: &[u8]) -> Option<&[u8]> {
+    let (covered, sum) = event.split_last_chunk::<CHECKSUM_LEN>()?;
+    (covered.len() >= BinlogEventHeader::LEN && crc32fast::hash(covered).to_le_bytes() == *sum).then_some(covered)
+}
+
+/// Returns the length that the header of an event states.
+fn length(event: &[u8]) -> u64 {
+    event.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map_or(0, |it| u32::from_le_bytes(*it).into())
+}
+
+fn invalid_length() -> io::Error {
+    io::Error::other("invalid length in a binary log event header")
 }
 
 fn statement(event: &Event) -> io::Result<(String, String)> {
@@ -152,7 +195,6 @@ fn statement(event: &Event) -> io::Result<(String, String)> {
 #[derive(Debug)]
 pub struct FileReader<R> {
     input: R,
-    format: FormatDescriptionEvent<'static>,
     splitter: Splitter,
 }
 
@@ -167,7 +209,7 @@ impl<R: BufRead> FileReader<R> {
         if magic != *MAGIC {
             return Err(io::Error::other("not a binary log"));
         }
-        Ok(Self { input, format: FormatDescriptionEvent::new(BinlogVersion::Version4), splitter: Splitter::default() })
+        Ok(Self { input, splitter: Splitter::default() })
     }
 
     /// Returns the next piece, or `None` at the end of the file.
@@ -177,11 +219,7 @@ impl<R: BufRead> FileReader<R> {
     pub fn read(&mut self) -> io::Result<Option<Piece>> {
         while !self.input.fill_buf()?.is_empty() {
             let event = self.event()?;
-            if event.header().event_type_raw() == kind::FORMAT {
-                self.format =
-                    event.read_event::<FormatDescriptionEvent<'_>>()?.into_owned().with_footer(event.footer());
-            }
-            if let Some(piece) = self.splitter.push(&event)? {
+            if let Some(piece) = self.splitter.push(event)? {
                 return Ok(Some(piece));
             }
         }
@@ -191,17 +229,12 @@ impl<R: BufRead> FileReader<R> {
         }
     }
 
-    /// Reads one event. The driver trusts the length in the header, so it is checked here.
-    fn event(&mut self) -> io::Result<Event> {
-        let mut bytes = vec![0; BinlogEventHeader::LEN];
-        self.input.read_exact(&mut bytes)?;
-        let length = bytes.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map_or(0, |it| u32::from_le_bytes(*it));
-        let body = u64::from(length).saturating_sub(BinlogEventHeader::LEN as u64);
-        let read = self.input.by_ref().take(body).read_to_end(&mut bytes)?;
-        let checksum = has_checksum(self.format.footer().get_checksum_alg().ok().flatten());
-        if bytes.len() as u64 != u64::from(length) || checksum && read < CHECKSUM_LEN {
-            return Err(io::Error::other("invalid length in a binary log event header"));
-        }
-        Event::read(&self.format, bytes.as_slice())
+    fn event(&mut self) -> io::Result<Vec<u8>> {
+        let mut header = [0; BinlogEventHeader::LEN];
+        self.input.read_exact(&mut header)?;
+        let mut bytes = Vec::with_capacity(length(&header).min(RESERVED_MAX).try_into().unwrap_or_default());
+        bytes.extend(header);
+        self.input.by_ref().take(length(&header).saturating_sub(header.len() as u64)).read_to_end(&mut bytes)?;
+        Ok(bytes)
     }
 }

@@ -30,3 +30,8 @@ pub const POSITION: &str = "SET time_zone = '+00:00'; \
 
 /// Asks for a heartbeat every 10 s, without which the server would not notice that an idle reader is gone.
 pub const HEARTBEATS: &str = "SET @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000";
+
+/// Prepares a session for following the binary log. The reader accepts checksums, gets [`HEARTBEATS`], and may pause for
+/// an hour.
+pub(crate) const FOLLOWER: &str = "SET @source_binlog_checksum = 'ALL', @master_binlog_checksum = 'ALL', \
+    @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000, SESSION net_write_timeout = 3600";

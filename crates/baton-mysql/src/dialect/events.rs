@@ -4,7 +4,7 @@ use super::{account_name, identifier, quote, switch};
 use baton_core::model::observation::EventName;
 
 /// Lists the scheduled events of the schemas on which the account has the `EVENT` privilege.
-pub(crate) const LIST: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \
+pub const LIST: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \
     FROM information_schema.EVENTS";
 
 /// Counts the event scheduler threads that have an event in their queue. This needs no `EVENT` privilege.
@@ -58,6 +58,14 @@ pub(crate) fn alter(event: &Event, status: Status) -> String {
         identifier(&event.name.schema),
         identifier(&event.name.name)
     )
+}
+
+/// Enables or disables the scheduled event in a row of [`LIST`]. The statements change the session's character set.
+#[must_use]
+pub fn set_enabled([schema, name, _, definer, charset, collation]: [String; 6], enabled: bool) -> String {
+    let status = if enabled { Status::Enabled } else { Status::Disabled };
+    let event = Event { name: EventName { schema, name }, status, definer, charset, collation };
+    format!("{}; {}", names(&event), alter(&event, status))
 }
 
 /// Starts or stops the event scheduler.

@@ -13,7 +13,7 @@ use crate::{
 pub(in crate::cli::plugin) struct Backup {
     /// Name of the MysqlCluster.
     cluster: String,
-    /// Also restore the backup, check all its tables and replay the archive.
+    /// Also restore the backup, check its tables, and compare it with the backup before and the archive.
     #[arg(long)]
     test: bool,
     /// Exempt the backup from retention.
@@ -28,7 +28,7 @@ pub(in crate::cli::plugin) struct Backup {
 impl From<Backup> for BackupArgs {
     fn from(args: Backup) -> Self {
         let (wait, output) = (args.follow.wait(), args.print.output());
-        Self { cluster: args.cluster, test: args.test, keep: args.keep, wait, output }
+        Self { cluster: args.cluster, test: args.test, keep: args.keep, test_only: None, wait, output }
     }
 }
 
@@ -38,15 +38,14 @@ pub(in crate::cli::plugin) struct Restore {
     cluster: String,
     /// Name of the new MysqlCluster.
     new_name: String,
-    /// Restore to this time, for example 2027-01-05T09:30:00Z. Default: the end of the archive.
-    #[arg(long, group = "to", value_parser = super::time::parse)]
-    time: Option<Timestamp>,
-    /// Restore to just before this transaction, as find-drop prints it.
-    #[arg(long, group = "to", value_name = "GTID")]
-    before_gtid: Option<String>,
-    /// Restore this backup, without the archive.
-    #[arg(long, group = "to", value_name = "ID")]
-    backup: Option<String>,
+    #[command(flatten)]
+    moment: Moment,
+    /// Leave out these transactions, for example one that cannot be replayed.
+    #[arg(long, value_name = "GTIDS")]
+    skip_gtids: Option<String>,
+    /// Restore although the status does not promise the exact data.
+    #[arg(long)]
+    inexact: bool,
     /// Number of instances. Default: that of the cluster.
     #[arg(long)]
     count: Option<u32>,
@@ -62,12 +61,13 @@ pub(in crate::cli::plugin) struct Restore {
 
 impl From<Restore> for RestoreArgs {
     fn from(args: Restore) -> Self {
-        let time = args.time.map(|time| time.to_string());
-        let to = RestoreTarget { time, before_gtid: args.before_gtid, backup: args.backup };
+        let to = RestoreTarget::from(args.moment);
         Self {
             source: args.cluster,
             name: args.new_name,
             to: Some(to).filter(|to| *to != RestoreTarget::default()),
+            skip_gtids: args.skip_gtids,
+            inexact: args.inexact,
             count: args.count,
             size: args.size,
             dry_run: args.dry_run,
@@ -77,12 +77,39 @@ impl From<Restore> for RestoreArgs {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli::plugin) struct FindDrop {
+struct Moment {
+    /// Restore to this time, for example 2027-01-05T09:30:00Z. Default: the end of the archive.
+    #[arg(long, group = "to", value_parser = crate::cli::time::parse)]
+    time: Option<Timestamp>,
+    /// Restore to just before this transaction, as find-drop and find-changes print it.
+    #[arg(long, group = "to", value_name = "GTID")]
+    before_gtid: Option<String>,
+    /// Restore this backup, without the archive.
+    #[arg(long, group = "to", value_name = "ID")]
+    backup: Option<String>,
+}
+
+impl From<Moment> for RestoreTarget {
+    fn from(Moment { time, before_gtid, backup }: Moment) -> Self {
+        Self { time: time.map(|time| time.to_string()), before_gtid, backup }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli::plugin) struct TestRestore {
     /// Name of the MysqlCluster.
-    pub cluster: String,
-    /// DATABASE.TABLE, or the name of a table or database. Default: any.
-    pub name: Option<String>,
-    /// Maximum number of transactions to print.
-    #[arg(long, default_value_t = 5)]
-    pub limit: usize,
+    cluster: String,
+    #[command(flatten)]
+    moment: Moment,
+    #[command(flatten)]
+    follow: FollowFlags,
+    #[command(flatten)]
+    print: OutputFlag,
+}
+
+impl From<TestRestore> for BackupArgs {
+    fn from(args: TestRestore) -> Self {
+        let (wait, output) = (args.follow.wait(), args.print.output());
+        Self { cluster: args.cluster, test: false, keep: false, test_only: Some(args.moment.into()), wait, output }
+    }
 }

@@ -8,6 +8,7 @@ use super::Job;
 use crate::{
     backup::{
         Error, Kind, Result,
+        findings::{self, Finding},
         protocol::{Server, Sources},
     },
     core::{
@@ -16,6 +17,7 @@ use crate::{
         model::gtid::GtidSet,
     },
     jobs::instance::{clone, files, scratch::Scratch},
+    mysql::unlogged::Rows,
 };
 
 /// Time for which the Job waits for a donor that is free and has caught up.
@@ -44,9 +46,12 @@ pub(super) async fn run(job: &Job<'_>) -> Result<Config> {
     let scratch = Scratch::start(&manager.settings, Config::new()).await;
     let mut scratch = scratch.map_err(|problem| Kind::LocalFailure.error(problem.message))?;
     manager.progress.step("waiting for a replica that is free and has caught up");
-    let started = Instant::now();
+    let (started, findings) = (Instant::now(), findings::list(&job.repository).await?);
     loop {
-        let sources = job.assignment().sources;
+        let mut sources = job.assignment().sources;
+        if alone_has_changes(&sources, &findings).await {
+            (sources.replicas, sources.incomplete) = (Vec::new(), false);
+        }
         let (mut later, mut mismatch) = (None, None);
         for donor in donors(&sources, started.elapsed()) {
             match Box::pin(attempt(job, &mut scratch, donor, &confirmed)).await? {
@@ -67,6 +72,16 @@ pub(super) async fn run(job: &Job<'_>) -> Result<Config> {
             _ => sleep(RETRY).await,
         }
     }
+}
+
+/// Checks whether the primary has changes that did not go through its binary log.
+async fn alone_has_changes(sources: &Sources, findings: &[Finding]) -> bool {
+    let servers = Vec::from_iter(findings.iter().filter_map(|finding| match finding {
+        Finding::Break { only_on, .. } => only_on.as_ref(),
+        Finding::Rejected(_) => None,
+    }));
+    let uuid = async { sources.primary.as_ref()?.connect().await.ok()?.rows("SELECT @@server_uuid").await.ok() };
+    !servers.is_empty() && uuid.await.is_none_or(|rows| servers.contains(&&rows.concat().concat()))
 }
 
 fn donors(sources: &Sources, waited: Duration) -> &[Server] {

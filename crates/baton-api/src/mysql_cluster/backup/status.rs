@@ -5,7 +5,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::mysql_backup::RestoreTest;
+use crate::{common::Duration, mysql_backup::RestoreTest};
 
 /// Content of the cluster's repository.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
@@ -27,8 +27,14 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_test: Option<RestoreTest>,
 
-    /// GTIDs that were archived and then lost in a failover, which is possible without semi-sync. Restores leave them
-    /// out.
+    /// Expected time for restoring the latest state to one running instance, rounded up, from the rates that backups have
+    /// measured.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_restore_time: Option<Duration>,
+
+    /// GTIDs that were archived and then lost, in a failover without semi-sync or by a reset. Restores of later times
+    /// leave them out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub void_gtids: Option<String>,
 }
@@ -64,11 +70,12 @@ pub struct StoredBackup {
     pub problem: Option<String>,
 }
 
-/// Outcome of spec.restore.
+/// Outcome of spec.restore or spec.backup.autoRestore.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreStatus {
-    /// Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those.
+    /// Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those, or
+    /// backup.autoRestore found no backup.
     pub phase: RestorePhase,
 
     /// Description of the outcome.
@@ -84,6 +91,6 @@ pub struct RestoreStatus {
 pub enum RestorePhase {
     /// The data came from the repository.
     Succeeded,
-    /// The cluster had data already.
+    /// The cluster had data already, or has never had a backup.
     Skipped,
 }

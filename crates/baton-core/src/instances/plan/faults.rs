@@ -80,7 +80,12 @@ fn of_server(instance: &Instance) -> Option<Problem> {
             Some(Problem::new(Cause::Unreachable, "mysqld does not respond to the operator; see status.servers"))
         }
         (None, Some(error)) => Some(Problem::new(Cause::ReplicationFailed, error)),
-        (None, None) if instance.record.membership == Membership::Leaving && server.responds && !server.primary && !server.redundant => {
+        (None, None)
+            if instance.record.membership == Membership::Leaving
+                && server.responds
+                && !server.primary
+                && !server.redundant =>
+        {
             Some(Problem::new(Cause::Unreachable, "its transactions could not be compared with the primary's"))
         }
         (None, None) => None,

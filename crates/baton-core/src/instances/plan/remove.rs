@@ -93,7 +93,9 @@ fn is_released(state: &State, instance: &Instance) -> bool {
 
 /// Checks whether the next probes may show that the claim can be deleted. An old primary has not been compared yet.
 fn awaits_comparison(instance: &Instance, plan: &Plan) -> bool {
-    instance.is(Phase::Running) && plan.has_fault(instance, Cause::Unreachable) && plan.fault_age_ms(instance) < Some(COMPARE_MS)
+    instance.is(Phase::Running)
+        && plan.has_fault(instance, Cause::Unreachable)
+        && plan.fault_age_ms(instance) < Some(COMPARE_MS)
 }
 
 fn is_redundant(instance: &Instance) -> bool {

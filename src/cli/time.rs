@@ -1,6 +1,6 @@
 //! Parses a time that is given on the command line.
 
-use jiff::{Timestamp, civil::DateTime};
+use jiff::{SignedDuration, Timestamp, civil::DateTime};
 
 /// Parses a time in RFC 3339 format, also with spaces between its parts and with `UTC` as its offset. A time without an
 /// offset is refused, because it could be in UTC, in the zone of the servers or in that of the user.
@@ -15,6 +15,14 @@ pub(super) fn parse(text: &str) -> Result<Timestamp, String> {
         Ok(time) => format!("the time zone is missing; write {time}Z for UTC, or add an offset as in {time}+01:00"),
         Err(_) => "expected a date, a time and Z for UTC or an offset, as in 2027-01-05T09:30:00Z".to_owned(),
     })
+}
+
+/// Like [`parse`], and also accepts an age such as `2h`.
+pub(super) fn parse_past(text: &str) -> Result<Timestamp, String> {
+    match text.parse::<SignedDuration>() {
+        Ok(age) => Timestamp::now().checked_sub(age.abs()).map_err(|error| error.to_string()),
+        Err(_) => parse(text).map_err(|why| format!("{why}; an age such as 90m works too")),
+    }
 }
 
 #[cfg(test)]

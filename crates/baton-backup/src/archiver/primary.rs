@@ -1,0 +1,136 @@
+//! The archiver's session on the primary, and what it has seen there.
+
+use std::time::Duration;
+
+use baton_core::instances::settings::Config;
+use baton_mysql::{
+    binlog::{
+        follow::{Position, Source},
+        transactions::Transaction,
+    },
+    unlogged::Rows,
+};
+use tokio::time::sleep;
+
+use crate::{Kind, Result, protocol::Server, replay_options, shutdown};
+
+/// Interval and number of the checks whether a transaction that was read early has been confirmed.
+const CONFIRM: (Duration, u32) = (Duration::from_millis(100), 50);
+/// Selects the server's UUID, and whether Baton runs the server.
+const IDENTITY: &str = "SELECT @@global.server_uuid, EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES \
+    WHERE GRANTEE LIKE '''baton_manager''@%')";
+/// The databases whose changes no restore needs.
+const WITHOUT_DATA: [&str; 3] = ["information_schema", "performance_schema", "sys"];
+
+/// The progress of a server's shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shutdown {
+    None,
+    Begun,
+    /// The server will commit nothing more.
+    Fenced,
+}
+
+pub(super) struct Primary {
+    pub(super) server: Server,
+    pub(super) session: Source,
+    pub(super) uuid: String,
+    /// Whether Baton runs the server. Baton then also replaces the replicas that lack some of its changes.
+    pub(super) is_instance: bool,
+    /// Description of the filter that keeps changes out of the binary log.
+    pub(super) filter: Option<String>,
+    pub(super) seen: Position,
+    pub(super) shutdown: Shutdown,
+    /// Value of `gtid_purged` when this session last found that the primary continues the archive.
+    pub(super) checked: Option<baton_core::model::gtid::GtidSet>,
+}
+
+impl Primary {
+    /// Reads the state of `server`, with the session `kept` if that still works.
+    pub(super) async fn poll(server: &Server, kept: Option<Self>) -> Result<Self> {
+        if let Some(mut kept) = kept.filter(|kept| kept.server == *server)
+            && kept.read().await.is_ok()
+        {
+            return Ok(kept);
+        }
+        let mut session = server.connect().await?;
+        let seen = session.position().await.map_err(|error| server.failed(&error))?;
+        let (uuid, is_instance, filter, checked) = Default::default();
+        let mut primary = Self {
+            server: server.clone(),
+            session,
+            uuid,
+            is_instance,
+            filter,
+            seen,
+            shutdown: Shutdown::None,
+            checked,
+        };
+        primary.rows(shutdown::SET_FOLLOWING).await?;
+        if let [uuid, is_instance] = &primary.rows(IDENTITY).await?.concat()[..] {
+            (primary.uuid, primary.is_instance) = (uuid.clone(), is_instance == "1");
+        }
+        let renamed = primary.session.version().mysql_since((8, 2, 0));
+        primary.filter = filter_of(
+            &primary.rows(if renamed { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }).await?.concat(),
+        );
+        primary.read().await?;
+        Ok(primary)
+    }
+
+    pub(super) async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>> {
+        self.session.rows(text).await.map_err(|error| self.server.failed(&error))
+    }
+
+    /// The position is read last, so that it is final if the server is fenced.
+    async fn read(&mut self) -> Result<()> {
+        let signals =
+            if self.is_instance { self.rows(shutdown::SERVER).await?.concat().concat() } else { String::new() };
+        self.seen = self.session.position().await.map_err(|error| self.server.failed(&error))?;
+        self.shutdown = match signals.as_str() {
+            "11" if !self.seen.writable => Shutdown::Fenced,
+            "10" | "11" => Shutdown::Begun,
+            _ => Shutdown::None,
+        };
+        Ok(())
+    }
+
+    /// Fails unless the transactions that were seen are confirmed, or are the last of a cluster that stops.
+    pub(super) fn require_confirmed(&self) -> Result<()> {
+        match self.seen.writable || self.shutdown == Shutdown::Fenced {
+            true => Ok(()),
+            false => Err(Kind::SourceUnavailable.error(format!("the primary {} is not writable", self.server.0.donor))),
+        }
+    }
+
+    pub(super) async fn refresh(&mut self) -> Result<()> {
+        self.seen = self.session.position().await.map_err(|error| self.server.failed(&error))?;
+        self.require_confirmed()
+    }
+
+    pub(super) async fn options(&mut self) -> Result<Config> {
+        replay_options::read(&mut self.session).await.map_err(|error| self.server.failed(&error))
+    }
+
+    /// Waits until a transaction is confirmed. With `binlog_order_commits=OFF`, an earlier one can be confirmed later.
+    pub(super) async fn confirm(&mut self, Transaction { source, number, .. }: &Transaction) -> Result<()> {
+        for _ in 0..CONFIRM.1 {
+            if self.seen.executed.has(source, *number) {
+                return Ok(());
+            }
+            sleep(CONFIRM.0).await;
+            self.refresh().await?;
+        }
+        Err(Kind::SourceUnavailable.error(format!("the primary has not confirmed the transaction {source}:{number}")))
+    }
+}
+
+/// Describes the filter in the result of `SHOW BINARY LOG STATUS`.
+fn filter_of(status: &[String]) -> Option<String> {
+    let [_, _, only, ignored, ..] = status else { return None };
+    let (option, value) = if only.is_empty() { ("binlog_ignore_db", ignored) } else { ("binlog_do_db", only) };
+    let harmless = only.is_empty() && ignored.split_terminator(',').all(|name| WITHOUT_DATA.contains(&name));
+    (!harmless).then(|| {
+        format!("the primary has {option}={value}, so restores lack the changes that it filters; remove that option")
+    })
+}

@@ -1,0 +1,124 @@
+//! Estimates the time of a restore from the rates that backups have measured.
+
+use baton_core::model::gtid::GtidSet;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Kind, Result,
+    catalog::Entry,
+    format::{BACKUPS, FORMAT, MEASURED},
+    repository::Repository,
+};
+
+/// Number of bytes of the archive that take about as long to apply as one transaction.
+const BYTES_PER_UNIT: u64 = 1024;
+/// The rates per second that apply until they have been measured.
+const ASSUMED_UNITS: u64 = 4000;
+const ASSUMED_BYTES: u64 = 50 << 20;
+/// Number of the newest backups that are searched for a measured replay.
+const SEARCHED: usize = 8;
+
+/// Returns the work of a replay.
+#[must_use]
+pub fn units(transactions: u64, bytes: u64) -> u64 {
+    transactions.saturating_add(bytes / BYTES_PER_UNIT)
+}
+
+/// The measurements of one backup Job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Measured {
+    /// Total size of the archive when the copy was complete.
+    pub archive_bytes: u64,
+    /// Time of the download in a test, and otherwise of the upload, in milliseconds.
+    pub transfer_ms: u64,
+    /// Time in which a server has started on the data and shut down, in milliseconds.
+    pub start_ms: u64,
+    /// The [`units`] that a server has replayed per second, if the archive had enough.
+    pub units_per_second: Option<u64>,
+}
+
+impl Measured {
+    /// Stores the measurements beside the backup.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn store(self, repository: &Repository, id: &str) -> Result<()> {
+        #[derive(Serialize)]
+        struct Stored {
+            format: u32,
+            #[serde(flatten)]
+            measured: Measured,
+        }
+        repository.write(&format!("{BACKUPS}/{id}/{MEASURED}"), &Stored { format: FORMAT, measured: self }).await
+    }
+}
+
+/// What an estimate needs to know about the newest backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Basis {
+    gtids: GtidSet,
+    archive_bytes: Option<u64>,
+    backup_ms: u64,
+    units_per_second: u64,
+}
+
+impl Basis {
+    /// Reads the measurements of `backups`, which are ordered oldest first.
+    pub(crate) async fn read(repository: &Repository, backups: &[&Entry]) -> Result<Option<Self>> {
+        let mut all = Vec::new();
+        for entry in backups.iter().rev().take(SEARCHED) {
+            let measured =
+                match repository.read::<Measured>(&format!("{BACKUPS}/{}/{MEASURED}", entry.manifest.id)).await {
+                    Err(error) if error.kind == Kind::RepositoryDamaged => None,
+                    measured => measured?,
+                };
+            all.push(measured);
+            if measured.is_some_and(|it| it.units_per_second.is_some()) {
+                break;
+            }
+        }
+        Ok(backups.last().map(|newest| Self::new(newest, &all)))
+    }
+
+    /// `measured` is ordered newest first.
+    fn new(newest: &Entry, measured: &[Option<Measured>]) -> Self {
+        let own = measured.first().copied().flatten();
+        Self {
+            gtids: newest.manifest.gtids.clone(),
+            archive_bytes: own.map(|it| it.archive_bytes),
+            // A server starts once for the replay, and once for the clients.
+            backup_ms: own
+                .map_or(newest.manifest.data_bytes / (ASSUMED_BYTES / 1000), |it| it.transfer_ms + 2 * it.start_ms),
+            units_per_second: measured
+                .iter()
+                .flatten()
+                .find_map(|it| it.units_per_second)
+                .unwrap_or(ASSUMED_UNITS)
+                .max(1),
+        }
+    }
+
+    /// Returns the time for restoring the end of an archive with these transactions and this total size.
+    pub(crate) fn seconds(&self, archived: &GtidSet, bytes: u64) -> u64 {
+        let work =
+            units(archived.subtract(&self.gtids).count(), bytes.saturating_sub(self.archive_bytes.unwrap_or(bytes)));
+        self.backup_ms.div_ceil(1000) + work.div_ceil(self.units_per_second)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{backup, set};
+
+    #[test]
+    fn estimate_grows_with_the_archive_at_the_last_measured_rate() {
+        let entry = Entry { manifest: backup(10, "1-10"), bytes: 1, flaw: None };
+        let newest = Measured { archive_bytes: 5000, transfer_ms: 50_000, start_ms: 5000, units_per_second: None };
+        let basis = Basis::new(&entry, &[Some(newest), None, Some(Measured { units_per_second: Some(100), ..newest })]);
+        assert_eq!(basis.seconds(&set("1-10"), 5000), 60);
+        assert_eq!(basis.seconds(&set("1-1010"), 5000 + 2000 * 1024), 90);
+        assert_eq!(Basis::new(&entry, &[None]).seconds(&set("1-40010"), 1 << 40), 10);
+    }
+}

@@ -1,0 +1,113 @@
+//! Writes and reads the end of the archive.
+//!
+//! It is written at every interval. A bucket with a retention policy refuses to overwrite an object, and one with versions
+//! would collect millions of them. In those, each head is a new object, whose name sorts before the earlier ones.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Kind, Result,
+    format::{self, FORMAT, HEAD, HEADS, Position},
+    repository::{Overwrite, Repository},
+};
+
+/// The stored head.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct End {
+    format: u32,
+    /// The archiver's position.
+    pub end: Position,
+    /// The archiver's other state.
+    #[serde(default)]
+    pub checkpoint: Checkpoint,
+}
+
+/// What the next archiver needs to continue, and a reader to know when more will arrive.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Checkpoint {
+    /// UUID of the primary.
+    pub server: Option<String>,
+    /// The transaction by which the archiver recognizes the history.
+    pub witness: Option<Witness>,
+    /// Time of the last `SET sql_log_bin` on the primary.
+    pub log_bin_set_at: Option<String>,
+    /// Time since which the primary filters its binary log.
+    pub filtered_since: Option<Timestamp>,
+    /// The positions just before the last losses of transactions.
+    pub before_losses: Vec<Position>,
+    /// Total size of all archived transactions, before compression.
+    pub bytes: u64,
+    /// Time between two heads, in milliseconds.
+    pub interval_ms: Option<u64>,
+    /// Whether the primary has shut down, and the archive has all its transactions.
+    pub sealed: bool,
+}
+
+/// The last archived transaction that originated on the primary. One that uses its GTID again has another commit time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Witness {
+    /// Server UUID of the GTID, and its tag.
+    pub source: String,
+    /// Sequence number of the GTID.
+    pub number: u64,
+    /// Original commit time, in microseconds since the Unix epoch.
+    pub committed_us: i64,
+    /// UUID of the server on which it was last seen.
+    pub server: String,
+    /// Number of that server's binary log that had it.
+    pub file: u64,
+}
+
+/// Returns the newest head, or `None` if the archiver has never run.
+///
+/// # Errors
+/// A request fails, or no head is valid.
+pub async fn read(repository: &Repository) -> Result<Option<End>> {
+    let newest = async {
+        let Some((name, _)) = repository.page(HEADS, "", 1).await?.pop() else { return Ok(None) };
+        repository.read::<End>(&format!("{HEADS}/{name}")).await
+    };
+    let heads = match tokio::join!(repository.read::<End>(HEAD), newest) {
+        (Err(error), Ok(Some(newest))) if error.kind == Kind::RepositoryDamaged => [None, Some(newest)],
+        (overwritten, newest) => [overwritten?, newest?],
+    };
+    Ok(heads.into_iter().flatten().max_by_key(|head| (head.end.until, head.end.sequence)))
+}
+
+/// Deletes the heads that end before `time`.
+pub(crate) async fn prune(repository: &Repository, time: Timestamp) -> Result<()> {
+    repository.delete_while(HEADS, &format!("{}~", descending(time)), |_| true).await
+}
+
+fn descending(time: Timestamp) -> String {
+    format!("{:019}", i64::MAX - time.as_microsecond().max(0))
+}
+
+/// Writes the heads of one archiver.
+#[derive(Debug, Default)]
+pub(crate) struct Writer {
+    /// Whether the store has shown that it keeps or refuses what is overwritten.
+    appends: bool,
+}
+
+impl Writer {
+    pub(crate) async fn write(
+        &mut self,
+        repository: &Repository,
+        end: &Position,
+        checkpoint: &Checkpoint,
+    ) -> Result<()> {
+        let head = End { format: FORMAT, end: end.clone(), checkpoint: checkpoint.clone() };
+        if !self.appends && repository.overwrite(HEAD, &head).await? == Overwrite::Replaced {
+            return Ok(());
+        }
+        let name =
+            format!("{HEADS}/{}-{:020}-{}.json", descending(end.until), u64::MAX - end.sequence, format::random());
+        repository.write(&name, &head).await?;
+        self.appends = true;
+        Ok(())
+    }
+}
