@@ -9,7 +9,7 @@ use baton::testing::{
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    API_VERSION, Cluster, MYSQL_9_7, OPERATOR_NAMESPACE,
+    API_VERSION, Cluster, MYSQL_8_4, MYSQL_9_7, OPERATOR_NAMESPACE,
     commands::{RUNTIME, attempt, path, run},
     condition, ensure, holds, items, small_spec, text, until,
 };
@@ -161,6 +161,18 @@ fn existing_servers_are_backed_up_to_a_volume_and_restored_by_the_plugin() {
     cluster.patch(&json!({ "backup": backup }));
     let first = cluster.wait("the first backup", |it| holds(it, "BackedUp"))["status"]["backup"]["backups"].take();
 
+    cluster.case("a failed backup keeps one pod with its volume, until the next backup starts");
+    let pods = || {
+        cluster
+            .kubectl(&["get", "pods", "--selector=mysql.baton.dev/component=backup", "--output=name"])
+            .lines()
+            .count()
+    };
+    cluster.patch(&json!({ "backup": { "image": MYSQL_8_4 } }));
+    assert!(plugin(&cluster, &["backup", "shop"]).unwrap_err().contains("cannot clone"));
+    assert_eq!(pods(), 1);
+    cluster.patch(&json!({ "backup": { "image": MYSQL_9_7 } }));
+
     cluster.case("a second backup expires the first");
     cluster.writes();
     cluster.stop_writers();
@@ -169,7 +181,9 @@ fn existing_servers_are_backed_up_to_a_volume_and_restored_by_the_plugin() {
         let backups = items(&it["status"]["backup"]["backups"]);
         backups.len() == 1 && backups[0] != first[0]
     });
-    until("the removal of its MysqlBackup", || ensure(cluster.list("mysqlbackups").len() == 1, "it exists"));
+    until("the removal of its MysqlBackup", || {
+        ensure(cluster.list("mysqlbackups").len() == 2 && pods() == 0, "it exists")
+    });
 
     cluster.case("restore into a new cluster");
     println!("{}", plugin(&cluster, &["restore", "shop", "copy", "--count=1", "--size=1Gi"]).unwrap());

@@ -25,6 +25,9 @@ const OPERATORS: &str = "SELECT DISTINCT PROCESSLIST_USER FROM performance_schem
 /// Selects the users who have connected and may set `sql_log_bin`, unless they need a role for it.
 const ABLE: &str = "SELECT USER FROM performance_schema.users WHERE USER IN (SELECT User FROM mysql.user \
     WHERE Super_priv = 'Y' UNION SELECT USER FROM mysql.global_grants WHERE PRIV LIKE '%VARIABLES_ADMIN') LIMIT 20";
+/// Selects the accounts whose statements the server does not count.
+const UNCOUNTED: &str = "SELECT 1 FROM mysql.user WHERE User <> '' \
+    AND User NOT IN (SELECT USER FROM performance_schema.users WHERE USER IS NOT NULL)";
 
 /// A session that returns rows as text.
 pub trait Rows {
@@ -92,11 +95,9 @@ impl Watch {
         }
         let count = |all: &BTreeMap<String, String>, user: &String| all.get(user).map_or("0", |it| it).to_owned();
         let mut writer = self.suspect.clone().filter(|user| count(&writes, user) != count(&self.writes, user));
-        if let Some(user) = self.suspect.as_ref().filter(|user| self.cautious && !user.is_empty())
-            && session
-                .rows(&format!("SELECT 1 FROM performance_schema.users WHERE USER = {}", quote(user)))
-                .await?
-                .is_empty()
+        // The server itself sets the variable at its start, under a name that is no account.
+        if let Some(user) = self.suspect.as_ref().filter(|_| self.cautious)
+            && !session.rows(&format!("{UNCOUNTED} AND User = {} LIMIT 1", quote(user))).await?.is_empty()
         {
             writer = Some(user.clone());
         }

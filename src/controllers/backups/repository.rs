@@ -84,3 +84,22 @@ pub(crate) fn add_access(spec: &Repository, writable: bool, metadata: &mut Objec
         container.volume_mounts.get_or_insert_default().push(mount(name, FOLDER, writable));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_pod_that_uses_azure_without_a_secret_gets_the_identity() {
+        let spec =
+            json!({ "azure": { "account": "company", "container": "backups" }, "serviceAccountName": "backups" });
+        let (mut metadata, mut pod) = Default::default();
+        add_access(&serde_json::from_value(spec).unwrap(), false, &mut metadata, &mut pod);
+        assert_eq!(
+            json!([metadata.labels, pod.service_account_name]),
+            json!([{ "azure.workload.identity/use": "true" }, "backups"])
+        );
+    }
+}

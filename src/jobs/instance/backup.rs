@@ -157,8 +157,8 @@ impl Job<'_> {
 
     /// Does everything except writing the manifest.
     async fn upload(&self) -> Result<(Backup, Measured)> {
-        let (id, progress) = (format::backup_id(Timestamp::now()), &self.manager.progress);
-        let settings = Box::pin(copy::run(self)).await?;
+        let (settings, began) = Box::pin(copy::run(self)).await?;
+        let (id, progress) = (format::backup_id(began), &self.manager.progress);
         progress.step("starting a server on the copy");
         // Only a running server shows the GTID set of a clone.
         let started = Instant::now();

@@ -10,9 +10,11 @@ use axum::{
     Router,
     body::Bytes,
     extract::{DefaultBodyLimit, State},
-    http::{HeaderMap, Method, StatusCode, Uri},
+    http::{HeaderMap, Method, Request, StatusCode, Uri},
     response::{IntoResponse, Response},
 };
+use baton::testing::storage::{KEY, KEY_ID};
+use object_store::aws::{AwsAuthorizer, AwsCredential};
 use tokio::net::TcpListener;
 
 /// The rules, and what the proxy has seen.
@@ -123,6 +125,14 @@ pub(super) fn error(status: u16, code: &str, message: &str) -> Response {
     (StatusCode::from_u16(status).unwrap(), body).into_response()
 }
 
+/// Signs a request again without its session token, which the store does not know.
+fn sign(method: &Method, url: &str, body: &Bytes) -> HeaderMap {
+    let key = AwsCredential { key_id: KEY_ID.into(), secret_key: KEY.into(), token: None };
+    let mut request = Request::builder().method(method).uri(url).body(body.clone().into()).unwrap();
+    AwsAuthorizer::new(&key, "s3", "us-east-1").try_authorize(&mut request, None).unwrap();
+    request.headers().clone()
+}
+
 async fn handle(
     State(provider): State<Provider>,
     method: Method,
@@ -140,6 +150,7 @@ async fn handle(
         if rules.gcs && method == Method::PUT { "?X-Goog-Algorithm=GOOG4-RSA-SHA256" } else { "" }
     };
     let url = format!("{}{}{signed}", provider.upstream, uri.path_and_query().unwrap());
+    let headers = if headers.contains_key("x-amz-security-token") { sign(&method, &url, &body) } else { headers };
     let Ok(response) = provider.client.request(method.clone(), url).headers(headers).body(body).send().await else {
         return error(502, "BadGateway", "The store does not respond.");
     };

@@ -128,3 +128,22 @@ fn first_names(folder: &std::path::Path, after: &str, limit: usize) -> io::Resul
     }
     Ok(names)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listing_of_a_volume_has_no_hole_while_files_are_added() {
+        let folder = tempfile::TempDir::new().unwrap();
+        std::thread::scope(|scope| {
+            let writer =
+                scope.spawn(|| (0..5000).for_each(|it| fs::write(folder.path().join(format!("{it:05}")), "").unwrap()));
+            while !writer.is_finished() {
+                let page = of_volume(folder.path(), "", VOLUME_PAGE).unwrap();
+                assert!(page.iter().enumerate().all(|(index, (name, _))| name.parse() == Ok(index)));
+            }
+        });
+        assert_eq!(of_volume(folder.path(), "00010", 2).unwrap(), [("00011".to_owned(), 0), ("00012".to_owned(), 0)]);
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::Job;
@@ -37,14 +38,15 @@ enum Attempt {
     Mismatch(Error),
 }
 
-/// Clones a server that has everything that was confirmed before the backup began. Returns the settings of the copy.
-pub(super) async fn run(job: &Job<'_>) -> Result<Config> {
+/// Clones a server that has everything that was confirmed before the backup began. Returns the settings of the copy,
+/// and a time before the clone.
+pub(super) async fn run(job: &Job<'_>) -> Result<(Config, Timestamp)> {
     let manager = job.manager;
-    manager.progress.step("waiting for a writable primary");
-    let (confirmed, ..) = job.confirmed().await?;
     manager.progress.step("starting a temporary server");
     let scratch = Scratch::start(&manager.settings, Config::new()).await;
     let mut scratch = scratch.map_err(|problem| Kind::LocalFailure.error(problem.message))?;
+    manager.progress.step("waiting for a writable primary");
+    let (began, (confirmed, ..)) = (Timestamp::now(), job.confirmed().await?);
     manager.progress.step("waiting for a replica that is free and has caught up");
     let (started, findings) = (Instant::now(), findings::list(&job.repository).await?);
     loop {
@@ -58,7 +60,7 @@ pub(super) async fn run(job: &Job<'_>) -> Result<Config> {
                 Attempt::Copied(settings) => {
                     scratch.process.kill().await;
                     let path = manager.settings.volume().scratch();
-                    return Ok(files::blocking(move || files::remove(&path)).await.map(|()| settings)?);
+                    return Ok(files::blocking(move || files::remove(&path)).await.map(|()| (settings, began))?);
                 }
                 Attempt::Later(error) => later = Some(error),
                 Attempt::Mismatch(error) => mismatch = Some(error),
