@@ -110,7 +110,9 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::FindChanges { cluster, search } => {
             Err(in_archiver(session, target, &cluster, search.arguments()).await)
         }
-        Command::Repository { cluster, arguments } => Err(in_archiver(session, target, &cluster, arguments).await),
+        Command::Repository { cluster, command } => {
+            Err(in_archiver(session, target, &cluster, command.arguments()).await)
+        }
         Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
         Command::Restart(args) => {
             let wait = (!args.no_wait).then(|| args.rollout.timeout());

@@ -45,7 +45,7 @@ pub struct Entry {
     pub flaw: Option<String>,
 }
 
-/// Segments with consecutive sequence numbers, or the head, which is a span without segments.
+/// Segments with consecutive sequence numbers, or a head, which is a span without segments.
 #[derive(Debug, Clone)]
 pub struct Span {
     /// Names of the segments.
@@ -192,14 +192,11 @@ impl Catalog {
 
     /// Returns the catalog as it was before each loss of transactions, oldest first. The data of those times had them.
     pub(crate) fn before_losses(&self) -> impl Iterator<Item = Self> {
-        let head = |end: &Position| Span { names: Vec::new(), after: end.gtids.clone(), end: end.clone(), flaw: None };
-        let spans =
-            Vec::from_iter(self.spans.iter().map(Span::ends).chain(self.checkpoint.before_losses.iter().map(head)));
-        let mut timelines = BTreeSet::from_iter(spans.iter().map(|span| span.end.void.len()));
+        let mut timelines = BTreeSet::from_iter(self.spans.iter().map(|span| span.end.void.len()));
         timelines.pop_last();
-        timelines.into_iter().map(move |timeline| Self {
+        timelines.into_iter().map(|timeline| Self {
             backups: self.backups.iter().filter(|entry| entry.manifest.timeline <= timeline).cloned().collect(),
-            spans: spans.iter().filter(|span| span.end.void.len() <= timeline).cloned().collect(),
+            spans: self.spans.iter().filter(|span| span.end.void.len() <= timeline).map(Span::ends).collect(),
             findings: self.findings.clone(),
             checkpoint: Checkpoint { filtered_since: self.checkpoint.filtered_since, ..Checkpoint::default() },
             ..Self::default()

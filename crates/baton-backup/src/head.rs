@@ -35,8 +35,8 @@ pub struct Checkpoint {
     pub log_bin_set_at: Option<String>,
     /// Time since which the primary filters its binary log.
     pub filtered_since: Option<Timestamp>,
-    /// The positions just before the last losses of transactions.
-    pub before_losses: Vec<Position>,
+    /// The heads just before the last gaps and losses. No segment shows for how long the primary was idle before those.
+    pub earlier_ends: Vec<Position>,
     /// Total size of all archived transactions, before compression.
     pub bytes: u64,
     /// Time between two heads, in milliseconds.

@@ -59,7 +59,8 @@ pub(crate) async fn start(repository: &Repository) -> Result<Catalog> {
     let (head, findings) = tokio::join!(head::read(repository), findings::list(repository));
     let mut catalog = Catalog { findings: findings?, ..Catalog::default() };
     if let Some(head) = noting_damage(head, &mut catalog.damage)?.flatten() {
-        catalog.spans.push(Span { names: Vec::new(), after: head.end.gtids.clone(), end: head.end, flaw: None });
+        let span = |end: Position| Span { names: Vec::new(), after: end.gtids.clone(), end, flaw: None };
+        catalog.spans.extend(head.checkpoint.earlier_ends.iter().cloned().chain([head.end]).map(span));
         catalog.checkpoint = head.checkpoint;
     }
     Ok(catalog)
@@ -73,8 +74,8 @@ pub(crate) async fn add_spans(
     detail: Detail,
 ) -> Result<()> {
     let found = spans::scan(repository, numbers, detail, &mut catalog.damage).await?;
-    let head = catalog.spans.pop_if(|span| span.names.is_empty());
-    catalog.spans.extend(found.into_iter().chain(head));
+    let heads = catalog.spans.iter().take_while(|span| !span.names.is_empty()).count();
+    catalog.spans.splice(heads..heads, found);
     Ok(())
 }
 

@@ -153,8 +153,17 @@ impl Catalog {
         for (heading, text) in [("restorable times", newest(ranges)), ("backups", newest(backups))] {
             message += &format!("; {heading}: {}", if text.is_empty() { "none" } else { &text });
         }
+        message.extend(self.first_gap());
         self.flaws().iter().rev().take(LISTED_MAX).for_each(|flaw| message += &format!("; {flaw}"));
         Kind::TargetUnreachable.error(message)
+    }
+
+    /// Describes the first transactions that are missing after the newest backup.
+    fn first_gap(&self) -> Option<String> {
+        let (newest, void) = (self.reaches().pop()?, self.void());
+        let missing = |span: &Span| span.after.subtract(&void.since(span.end.void.len())).subtract(&newest.gtids);
+        let gap = self.spans.iter().map(missing).find(|gap| !gap.is_empty())?;
+        Some(format!("; after backup {}, the archive lacks {gap}", newest.backup.id))
     }
 
     /// Describes everything in the history that restores cannot use.

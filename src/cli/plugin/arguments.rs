@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::operator::Simulate;
 use self::{
-    backups::{Backup, Restore, TestRestore},
+    backups::{Backup, Repository, Restore, TestRestore},
     instances::{Load, Restart, Rollout, Sql},
     operator::{Logs, Recover, Report, Topology},
 };
@@ -94,9 +94,8 @@ pub(super) enum Command {
     Repository {
         /// Name of the MysqlCluster.
         cluster: String,
-        /// The arguments of baton repository: list, verify or delete, each with --help.
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
+        #[command(subcommand)]
+        command: Repository,
     },
     /// Suspend all automatic actions for a cluster, including failover.
     Pause(Pause),

@@ -84,6 +84,7 @@ async fn purged_logs_come_from_a_replica_or_become_a_reported_gap() {
     let archiver = lab.archiver();
     archiver.catches_up(&lab).await;
     lab.assert_restores().await;
+    let idle_until = archiver.catches_up(&lab).await.until.unwrap();
     drop(archiver);
 
     write_and_purge(&lab, 21, 2).await;
@@ -95,6 +96,7 @@ async fn purged_logs_come_from_a_replica_or_become_a_reported_gap() {
     lab.back_up(&[]).await.backup.unwrap();
     let summary = archiver.reports(&lab, "a second range", |it| it.open).await;
     assert_eq!((summary.need, summary.ranges.len()), (None, 2));
+    lab.restore(&lab.pod(), Target::Time(idle_until)).await.unwrap();
 }
 
 #[tokio::test]

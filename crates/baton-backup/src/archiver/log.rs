@@ -1,7 +1,7 @@
 //! The archiver's position, and the manifests that record it.
 
 use baton_core::{instances::settings::Config, model::gtid::GtidSet};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::spool::Spool;
 use crate::{
@@ -13,8 +13,9 @@ use crate::{
     repository::Repository,
 };
 
-/// Number of losses whose last position the head keeps.
-const LOSSES_MAX: usize = 4;
+/// Number of earlier ends that the head keeps, and the time within which two of them count as one.
+const ENDS_MAX: usize = 8;
+const IN_A_ROW: SignedDuration = SignedDuration::from_mins(1);
 
 /// The end of the archive, as one archiver knows it.
 #[derive(Debug)]
@@ -73,11 +74,14 @@ impl Log {
         self.attempted.subtract(executed)
     }
 
-    /// Keeps the time up to which the primary had the transactions that it is about to lose. No segment has an idle time.
-    fn end_timeline(&mut self) {
-        let ends = &mut self.checkpoint.before_losses;
+    /// Keeps the current position before a gap or a loss. Of many in a row, the first matters: no backup lies between them.
+    fn keep_end(&mut self) {
+        let ends = &mut self.checkpoint.earlier_ends;
         ends.push(Position { start: None, ..self.position.clone() });
-        ends.drain(..ends.len().saturating_sub(LOSSES_MAX));
+        if ends.len() > ENDS_MAX {
+            let is_close = |pair: &[Position]| pair[1].until.duration_since(pair[0].until) < IN_A_ROW;
+            ends.remove(ends.windows(2).position(is_close).map_or(0, |index| index + 1));
+        }
     }
 
     /// Marks the lost transactions as void. Returns whether there are any.
@@ -87,7 +91,7 @@ impl Log {
             return false;
         }
         tracing::warn!(%lost, "the primary lacks archived transactions; restores of later times leave them out");
-        self.end_timeline();
+        self.keep_end();
         (self.position.gtids, self.attempted) = (self.position.gtids.subtract(&lost), self.attempted.subtract(&lost));
         self.position.void.push(lost);
         self.end_span();
@@ -96,7 +100,7 @@ impl Log {
 
     /// Marks everything as void, and starts again at the present, because the primary uses GTIDs a second time.
     pub(super) fn start_over(&mut self, executed: &GtidSet) {
-        self.end_timeline();
+        self.keep_end();
         self.position.void.push(std::mem::replace(&mut self.attempted, executed.clone()));
         (self.position.gtids, self.checkpoint.witness) = (executed.clone(), None);
         self.end_span();
@@ -129,6 +133,7 @@ impl Log {
     /// Continues after transactions that no server has in its binary log.
     pub(super) fn skip(&mut self, missing: &GtidSet) {
         tracing::error!(%missing, "binary logs were purged before they were archived; the archive has a gap");
+        self.keep_end();
         (self.position.gtids, self.attempted) = (self.position.gtids.union(missing), self.attempted.union(missing));
         self.end_span();
     }

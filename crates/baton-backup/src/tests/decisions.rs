@@ -72,7 +72,7 @@ fn gap_splits_the_ranges_and_the_latest_state_is_not_rounded_down() {
     assert_eq!(
         refusal.message,
         "the latest state cannot be restored; restorable times: 1970-01-01T00:00:10Z to 1970-01-01T00:00:20Z; \
-         backups: b010"
+         backups: b010; after backup b010, the archive lacks 3e11fa47-71ca-11e1-9e33-c80aa9429562:21-25"
     );
     let after = catalog(&[(10, "1-10"), (30, "1-30")], spans);
     assert_eq!(ranges(&after), [(10, 20), (30, 40)]);
@@ -124,7 +124,7 @@ fn time_before_a_loss_has_the_transactions_that_were_lost_later() {
     assert_eq!(ranges(&catalog), [(10, 20), (30, 40)]);
     assert_eq!([15, 25, 35].map(|time| ways(&catalog, &Target::Time(at(time)))), ["b010", "refused", "b030"]);
     assert_eq!(replay(&catalog, &Target::Time(at(12)), &[&[6, 7, 8, 9, 10, 11, 12, 13]]).as_deref(), Ok("1-12"));
-    catalog.checkpoint.before_losses.push(position(20, "1-20", 26));
+    catalog.spans.push(head("1-20", 26));
     assert_eq!((ranges(&catalog), ways(&catalog, &Target::Time(at(25))).as_str()), (vec![(10, 26), (30, 40)], "b010"));
     let expired =
         |window_ms, min_backups| Retention { window_ms, min_backups }.expired(&catalog, at(50)).unwrap().backups.len();

@@ -1,6 +1,6 @@
 //! Arguments of the commands for backups and restores.
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use jiff::Timestamp;
 
 use super::{FollowFlags, OutputFlag};
@@ -111,5 +111,47 @@ impl From<TestRestore> for BackupArgs {
     fn from(args: TestRestore) -> Self {
         let (wait, output) = (args.follow.wait(), args.print.output());
         Self { cluster: args.cluster, test: false, keep: false, test_only: Some(args.moment.into()), wait, output }
+    }
+}
+
+/// The commands that run `baton repository` in the archiver's pod.
+#[derive(Debug, Subcommand)]
+pub(in crate::cli::plugin) enum Repository {
+    /// List the histories with their backups, and the times to which each can be restored.
+    List,
+    /// Read every object of a history, and compare it with its hash. The exit code is 1 if any is damaged.
+    Verify {
+        /// ID of the history. Default: that of the cluster.
+        #[arg(long)]
+        history: Option<String>,
+    },
+    /// Delete a backup, or with --history alone a whole history. Without --yes, only print what would be deleted.
+    Delete {
+        /// ID of the backup.
+        #[arg(long, required_unless_present = "history")]
+        backup: Option<String>,
+        /// ID of the history. Default: that of the cluster.
+        #[arg(long)]
+        history: Option<String>,
+        /// Delete it.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+impl Repository {
+    /// Returns the arguments of `baton repository`.
+    pub(in crate::cli::plugin) fn arguments(self) -> Vec<String> {
+        let (command, history, backup, yes) = match self {
+            Self::List => ("list", None, None, false),
+            Self::Verify { history } => ("verify", history, None, false),
+            Self::Delete { backup, history, yes } => ("delete", history, backup, yes),
+        };
+        let flags = [
+            history.map(|id| format!("--history={id}")),
+            backup.map(|id| format!("--backup={id}")),
+            yes.then(|| "--yes".to_owned()),
+        ];
+        [command.to_owned()].into_iter().chain(flags.into_iter().flatten()).collect()
     }
 }
