@@ -71,7 +71,7 @@ bench-switchover: ## Measure switchovers and their rollback as writers see them,
 bench-instances: ## Measure the creation, updates and scaling of instances as writers see them (minutes; root)
 	dev/test.sh benchmark
 
-bench-backups: ## Measure restores, replays and a long history beside the standard tools (15 minutes and 25 GB after the build; root)
+bench-backups: ## Measure restores, replays and a long history beside the standard tools (10 minutes and 25 GB after the build; root)
 	dev/test.sh benchmark_backups
 
 bench-http: ## Measure the response times of the API and the web UI (a minute)

@@ -88,8 +88,9 @@ impl Basis {
             gtids: newest.manifest.gtids.clone(),
             archive_bytes: own.map(|it| it.archive_bytes),
             // A server starts once for the replay, and once for the clients.
-            backup_ms: own
-                .map_or(newest.manifest.data_bytes / (ASSUMED_BYTES / 1000), |it| it.transfer_ms + 2 * it.start_ms),
+            backup_ms: own.map_or(newest.manifest.data_bytes / (ASSUMED_BYTES / 1000), |it| {
+                it.start_ms.saturating_mul(2).saturating_add(it.transfer_ms)
+            }),
             units_per_second: measured
                 .iter()
                 .flatten()
@@ -103,7 +104,7 @@ impl Basis {
     pub(crate) fn seconds(&self, archived: &GtidSet, bytes: u64) -> u64 {
         let work =
             units(archived.subtract(&self.gtids).count(), bytes.saturating_sub(self.archive_bytes.unwrap_or(bytes)));
-        self.backup_ms.div_ceil(1000) + work.div_ceil(self.units_per_second)
+        self.backup_ms.div_ceil(1000).saturating_add(work.div_ceil(self.units_per_second))
     }
 }
 

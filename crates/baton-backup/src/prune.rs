@@ -22,7 +22,8 @@ pub(crate) async fn run(repository: &Repository, catalog: &Catalog, retention: R
         result = result.and(backup(repository, id).await);
     }
     let had_segments = old_segments(repository, catalog, &expired).await;
-    let newest = catalog.end().map_or(Timestamp::MIN, |end| end.until - SignedDuration::from_secs(1));
+    let newest =
+        catalog.end().and_then(|end| end.until.checked_sub(SignedDuration::from_secs(1)).ok()).unwrap_or_default();
     result = result.and(head::prune(repository, expired.oldest.min(newest)).await);
     result = result.and(repository.delete(FINDINGS, old_findings(catalog)).await);
     result.and(had_segments).map(|had_segments| had_segments || !expired.backups.is_empty())

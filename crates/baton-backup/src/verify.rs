@@ -1,10 +1,12 @@
 //! Reads every object of a history, and compares it with the hash in its manifest. It needs no key.
 
 use futures::{StreamExt, stream};
+use jiff::SignedDuration;
 
 use crate::{
     Kind, Result,
-    format::{self, BACKUPS, Backup},
+    findings::Finding,
+    format::{self, BACKUPS, Backup, Segment},
     repository::Repository,
     segments::{self, LAST, Names},
 };
@@ -12,7 +14,8 @@ use crate::{
 /// Number of segments that are read at the same time.
 const READS: usize = 8;
 
-/// Passes the description of each damaged backup or segment to `report`. Returns the numbers of backups and segments.
+/// Passes the description of each damaged backup or segment to `report`, and records a finding for damaged data. Returns
+/// the numbers of backups and segments.
 ///
 /// # Errors
 /// A request fails.
@@ -29,7 +32,8 @@ pub async fn run(repository: &Repository, mut report: impl FnMut(&str)) -> Resul
         let check = async {
             let Some(backup) = repository.read::<Backup>(&format::backup_manifest(&id)).await? else { return Ok(()) };
             backups += 1;
-            repository.check_blob(&format::backup_stem(&id), &backup.data).await
+            let checked = repository.check_blob(&format::backup_stem(&id), &backup.data).await;
+            record(repository, checked, Finding::Rejected(id.clone())).await
         };
         note(check.await)?;
     }
@@ -37,8 +41,9 @@ pub async fn run(repository: &Repository, mut report: impl FnMut(&str)) -> Resul
     while let Some(names) = Some(names.take(1000).await?).filter(|names| !names.is_empty()) {
         count += names.len() as u64;
         let check = async |name: String| {
-            let stored = segments::manifest(repository, &name).await?;
-            repository.check_blob(&format::segment_stem(&name), &stored.segment.data).await
+            let segment = segments::manifest(repository, &name).await?.segment;
+            let checked = repository.check_blob(&format::segment_stem(&name), &segment.data).await;
+            record(repository, checked, without(&segment)).await
         };
         let mut checks = stream::iter(names).map(check).buffered(READS);
         while let Some(result) = checks.next().await {
@@ -46,4 +51,28 @@ pub async fn run(repository: &Repository, mut report: impl FnMut(&str)) -> Resul
         }
     }
     Ok((backups, count))
+}
+
+/// Returns the break that the loss of a segment causes. A backup that starts later has all its transactions.
+fn without(segment: &Segment) -> Finding {
+    let (first, last) = (segment.first_commit, segment.end.until);
+    Finding::Break {
+        before: format::id_start(last.checked_add(SignedDuration::from_secs(1)).unwrap_or(last)),
+        after: first.checked_sub(SignedDuration::from_micros(1)).unwrap_or(first),
+        only_on: None,
+    }
+}
+
+/// Stores `finding` if `checked` shows damage, and returns `checked`. The account may be one that can only read.
+async fn record(repository: &Repository, checked: Result<()>, finding: Finding) -> Result<()> {
+    match checked {
+        Err(error) if error.kind == Kind::RepositoryDamaged => match finding
+            .store(repository, "an object is damaged")
+            .await
+        {
+            Ok(()) => Err(error),
+            Err(unrecorded) => Err(error.kind.error(format!("{error}; the status will not show this: {unrecorded}"))),
+        },
+        other => other,
+    }
 }

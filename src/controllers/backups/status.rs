@@ -237,7 +237,7 @@ fn add_earlier(stored: &BackupStatus, ranges: &mut Vec<TimeRange>, backups: &mut
 /// Rounds a time up to a minute, and to about a tenth of it, because each change is written to the status.
 fn round_up(seconds: u64) -> Duration {
     let step = [21_600, 3600, 900, 300].into_iter().find(|step| seconds >= step * 10).unwrap_or(60);
-    Duration::from_ms(seconds.max(1).next_multiple_of(step).saturating_mul(1000))
+    Duration::from_ms(seconds.clamp(1, u32::MAX.into()).next_multiple_of(step) * 1000)
 }
 
 #[cfg(test)]

@@ -30,10 +30,16 @@ async fn corrupt_segment_and_other_data_fail_the_test_and_end_the_range() {
 
     let parts = fs::read_dir(lab.objects().join("binlog")).unwrap().map(|entry| entry.unwrap().path());
     flip(&parts.filter(|path| path.extension().unwrap() != "json").max().unwrap());
-    assert!(archiver.command(&["verify"]).unwrap_err().to_string().contains("damaged: 1"));
     let result = lab.back_up(&["--test"]).await;
     assert!(result.backup.is_ok() && result.test.clone().unwrap().unwrap_err().contains("is corrupt"), "{result:?}");
     let ranges = archiver.reports(&lab, "a new range", |it| it.open && it.backups.len() == 2).await.ranges;
+    assert!(ranges.iter().all(|range| !(range.from..=range.until).contains(&time)), "{ranges:?}");
+
+    // The check of the hashes alone comes to the same result.
+    fs::remove_dir_all(lab.objects().join("findings")).unwrap();
+    assert!(archiver.command(&["verify"]).unwrap_err().to_string().contains("damaged: 1"));
+    lab.assignment.revision = "after the check".into();
+    let ranges = archiver.reports(&lab, "the ranges", |it| it.open).await.ranges;
     assert!(ranges.iter().all(|range| !(range.from..=range.until).contains(&time)), "{ranges:?}");
 
     lab.topology.servers[1]
