@@ -54,7 +54,7 @@ impl Measured {
     }
 }
 
-/// What an estimate needs to know about the newest backup.
+/// The inputs of an estimate that come from the newest backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Basis {
     gtids: GtidSet,

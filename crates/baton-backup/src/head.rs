@@ -23,7 +23,7 @@ pub struct End {
     pub checkpoint: Checkpoint,
 }
 
-/// What the next archiver needs to continue, and a reader to know when more will arrive.
+/// The archiver's state besides its position. The next archiver continues from it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Checkpoint {

@@ -36,9 +36,9 @@ const REMEMBERED: usize = 1000;
 /// The transactions to find. A name is `DATABASE.TABLE`, or one name that matches a table or a database. Case is ignored.
 #[derive(Debug, Clone)]
 pub enum Wanted {
-    /// Those that drop or truncate this name, or anything.
+    /// Transactions that drop or truncate this name, or anything.
     Drops(Option<String>),
-    /// Those with a statement on this name, or that change at least this number of its rows.
+    /// Transactions that have a statement on this name, or change at least this number of its rows.
     Changes(String, u64),
 }
 

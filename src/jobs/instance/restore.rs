@@ -36,7 +36,7 @@ pub(super) struct Outcome {
     /// The options that the data needs.
     pub(super) inherited: Config,
     pub(super) restored: Restored,
-    /// What a user must know about the data.
+    /// Warnings about the data.
     pub(super) notes: Vec<String>,
 }
 

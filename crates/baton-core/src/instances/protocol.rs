@@ -106,7 +106,7 @@ pub struct Report {
     pub accounts: BTreeMap<String, String>,
     /// Up to ten unlocked accounts that use `mysql_native_password`, as `user@host`.
     pub native_password_accounts: Vec<String>,
-    /// What a user must know about the restored data.
+    /// Warnings about the restored data.
     #[doc(hidden)]
     pub restore_notes: Vec<String>,
     /// Whether the manager knows [`REPAIR`].

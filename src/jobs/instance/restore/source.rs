@@ -21,7 +21,7 @@ pub(super) struct Source {
     later: Vec<(Opened, Catalog)>,
     target: Target,
     skip: GtidSet,
-    /// What a user must know about the choice.
+    /// Warnings about the chosen histories.
     pub(super) notes: Vec<String>,
 }
 
