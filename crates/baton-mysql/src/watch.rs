@@ -196,7 +196,7 @@ impl Watch {
                 Err(_) => return Ok(Ended::ChannelClosed),
             }
             if !held {
-                self.pause(pace.hurry_ms.unwrap_or(pace.interval_ms)).await;
+                self.pause(pace.hurry_ms.unwrap_or_else(|| out_of_step(pace.interval_ms))).await;
             }
         }
     }
@@ -280,6 +280,12 @@ impl Watch {
             () = wait_for_urgent(&mut self.pace) => {}
         }
     }
+}
+
+/// Shortens a replica's probe interval a little. At the primary's interval, the probes of both could overlap for minutes,
+/// and overlapping probes cannot show whether a replica has errant transactions.
+fn out_of_step(interval_ms: u64) -> u64 {
+    interval_ms - interval_ms / 16
 }
 
 /// Waits until the schedule changes and requests urgent probing.

@@ -11,7 +11,7 @@ use crate::{
         observation::{Channel, Observation, Receiver},
         pods::misses,
         policy::{OldPrimary, Policy},
-        snapshot::{Snapshot, extra},
+        snapshot::Snapshot,
     },
 };
 
@@ -70,7 +70,7 @@ pub(crate) fn may_be_replaced(snapshot: &Snapshot, last: Option<&Recovery>, prim
 fn attach(policy: &Policy, seen: &Observation, (addr, primary): Primary<'_>) -> Option<(Action, &'static str)> {
     let fenced = seen.settings.super_read_only && !seen.settings.offline_mode && !source_side_on(seen);
     // An empty server has lost its data, or a clone to it was interrupted.
-    let subset = !seen.executed.is_empty() && extra(seen, primary).is_some_and(|extra| extra.is_empty());
+    let subset = !seen.executed.is_empty() && primary.executed.contains(&seen.executed);
     let follows = primary.channels.is_empty() && candidate::cannot_follow(seen, primary, &primary.executed).is_none();
     let action = Action::Repoint { source: addr.clone(), semi_sync: policy.semi_sync.map(|_| false) };
     (fenced && subset && follows).then_some((action, "the instance has no replication source"))

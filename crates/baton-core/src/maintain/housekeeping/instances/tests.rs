@@ -146,6 +146,16 @@ fn clone_is_attached_without_semi_sync_even_to_a_read_only_primary() {
 }
 
 #[test]
+fn clone_is_attached_although_its_probes_overlap_those_of_the_primary() {
+    let mut fixture = Fixture::new(1);
+    fixture.seen("r1").channels.clear();
+    let (snapshot, primary) = (fixture.look(), addr("p"));
+    let overlapping = Observation { took_ms: 5000, ..snapshot.last(&primary).unwrap().clone() };
+    let due = due(&snapshot, &fixture.policy, None, (&primary, &overlapping));
+    assert_eq!(Vec::from_iter(due.into_iter().map(|planned| planned.action)), [repoint(Some(false))]);
+}
+
+#[test]
 fn server_that_may_be_a_primary_or_cannot_follow_is_not_attached() {
     let changes: [Change; 10] = [
         |it| it.add_errant("r1"),
