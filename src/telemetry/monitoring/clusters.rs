@@ -277,12 +277,12 @@ fn instances(of: &str) -> Vec<Panel> {
 }
 
 /// Returns the panels for backups. They are empty for a cluster without `spec.backup`.
-fn backups(of: &str) -> [Panel; 3] {
+fn backups(of: &str) -> [Panel; 4] {
     let lines = |title, description, unit, queries| Panel {
         title,
         description,
         kind: Kind::Lines(unit),
-        size: (8, 8),
+        size: (6, 8),
         queries,
     };
     let age = format!("time() - max(baton_backup_newest_timestamp_seconds{of})");
@@ -291,9 +291,14 @@ fn backups(of: &str) -> [Panel; 3] {
         (format!("max by (reason) (baton_backup_problem{of})"), "backup: {{reason}}"),
         (format!("max by (reason) (baton_archive_problem{of})"), "archive: {{reason}}"),
     ];
+    let restore = vec![
+        (format!("max(baton_restore_expected_seconds{of})"), "expected"),
+        (format!("max(baton_restore_limit_seconds{of})"), "limit"),
+    ];
     [
         lines("Backup age", "Age of the newest usable backup.", "s", vec![(age, "age")]),
         lines("Archive lag", "Age of the newest moment that is completely archived.", "s", vec![(lag, "lag")]),
+        lines("Restore time", "Expected time for restoring the latest state.", "s", restore),
         lines("Backup problems", "Reasons why BackedUp or Archiving is false.", "short", problems),
     ]
 }

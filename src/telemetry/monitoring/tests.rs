@@ -18,7 +18,7 @@ use crate::{
     telemetry::{
         event::{
             Event,
-            backups::BackupsObserved,
+            backups::{BackupsObserved, RestoreEstimated},
             instances::{InstanceSample, InstanceStep, InstancesObserved},
         },
         metrics::{Metrics, WriteOutcome},
@@ -58,6 +58,7 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     let (backup_problem, archive_problem) = (Some("NoBackup"), Some("Gap"));
     BackupsObserved { cluster: &cluster, backup_problem, archive_problem, newest_backup_s: Some(9), lag_s: Some(1) }
         .emit(&metrics);
+    RestoreEstimated { cluster: &cluster, expected_s: Some(9), limit_s: Some(60) }.emit(&metrics);
     InstanceStep { cluster: &cluster, instance: "shop-1", reason: "Cloning", note: "" }.emit(&metrics);
     let (sample, label) = (Regex::new(r"^(\w+)(?:\{(.*)\})? ").unwrap(), Regex::new(r#"(\w+)=""#).unwrap());
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();

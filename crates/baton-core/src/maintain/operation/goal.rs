@@ -226,7 +226,7 @@ impl<'a> Context<'a> {
 
     fn await_acknowledgements(&self, addr: &ServerAddr, seen: &Observation, on: bool) -> Next {
         let Some(source) = &seen.semi_sync.source else {
-            return refuse("the semi-sync plugin that this operation needs is not loaded on the server");
+            return await_plugin();
         };
         let acking = self.snapshot.servers.keys().filter(|other| self.acknowledges(other)).count();
         let enough = u32::try_from(acking).unwrap_or(u32::MAX) >= source.wait_count;
@@ -250,7 +250,7 @@ impl<'a> Context<'a> {
     fn acknowledge(&self, addr: &ServerAddr, seen: &Observation, on: bool, acted: bool) -> Next {
         match seen.semi_sync.replica_enabled {
             _ if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
-            None => refuse("the semi-sync plugin that this operation needs is not loaded on the server"),
+            None => await_plugin(),
             // A change of replica-side semi-sync takes effect only when the receiver reconnects.
             Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
             Some(_) if on => act(addr, Action::Acknowledge { on }),
@@ -303,6 +303,11 @@ impl<'a> Context<'a> {
             () => act(addr, Action::DelayReplication { seconds }),
         }
     }
+}
+
+/// Waits briefly for a plugin that a user may just have loaded, because not every probe reads the plugins.
+fn await_plugin() -> Next {
+    Next::Wait("the semi-sync plugin that this operation needs is not loaded on the server".to_owned())
 }
 
 /// Evaluates `FlushBinaryLogs`. A repeat after a leader change is harmless: it only creates one more file.
