@@ -67,12 +67,12 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
 /// MariaDB discards the relay logs of a GTID channel at every restart (MDEV-4698), and whenever a thread starts while
 /// both are stopped. They may have held acknowledged transactions that no probe saw.
 fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
-    let Some(before) = before else {
-        // `Master_Server_Id` is 0 if the channel has not connected since the server started.
-        let restarted = |channel: &Channel| channel.setup.source_server_id == Some(0);
-        return now.semi_sync.acknowledges() && now.channels.iter().any(restarted);
-    };
-    let restarted = before.setup.started != now.setup.started && !now.channels.is_empty();
+    // `Master_Server_Id` is 0 if the channel has not connected since the server started.
+    let unconnected = |seen: &Observation| seen.channels.iter().any(|it| it.setup.source_server_id == Some(0));
+    let Some(before) = before else { return now.semi_sync.acknowledges() && unconnected(now) };
+    // The start time has whole seconds, so it can miss a restart.
+    let restarted = before.setup.started != now.setup.started && !now.channels.is_empty()
+        || unconnected(now) && !unconnected(before) && !before.channels.is_empty();
     let unapplied = before.total().subtract(&before.executed);
     restarted || !now.total().contains(&unapplied) || now.total().is_empty() && !before.total().is_empty()
 }
@@ -287,6 +287,18 @@ mod tests {
         cluster.look();
         assert!(!forgot(&cluster, "r1"));
         shows(&mut cluster, "r1", "");
+        cluster.look_at("r1");
+        assert!(forgot(&cluster, "r1"));
+    }
+
+    #[test]
+    fn mariadb_restart_is_noticed_although_the_start_time_is_the_same() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let seen = &mut cluster.server("r1").observation;
+        (seen.identity.version, seen.channels[0].setup.source_server_id) = (Version::mariadb(10, 11, 6), Some(1));
+        cluster.look();
+        assert!(!forgot(&cluster, "r1"));
+        cluster.server("r1").observation.channels[0].setup.source_server_id = Some(0);
         cluster.look_at("r1");
         assert!(forgot(&cluster, "r1"));
     }
