@@ -33,6 +33,10 @@ api_service_ip=198.19.0.1
 dns_ip=198.19.0.10
 pod_range=198.18.1.0/24
 api_url="https://$node_ip:6443"
+# The node that a script works on: node0, which has the control plane, or the worker that use_worker selects.
+node_state=$state node_pids=$pids node_logs=$logs node_cgroup=$BATON_NAME worker=''
+control_ip=$node_ip
+export node_state node_cgroup control_ip
 export kube state pki logs volumes clients pids netns kubeconfig node_ip node_name service_range \
   api_service_ip dns_ip pod_range api_url
 
@@ -64,15 +68,33 @@ holder() {
   tr ' ' '\n' 2>/dev/null <"/proc/$parent/task/$parent/children" | sed -n 1p
 }
 
-# inside COMMAND...: runs in all namespaces of the cluster.
+# in_cluster COMMAND...: runs in all namespaces of the cluster, which are those of node0.
+in_cluster() { nsenter --target "$(holder)" --net --mount --pid -- "$@"; }
+
+# use_worker NAME: makes `inside`, `ensure` and the node's variables refer to the worker NAME.
+use_worker() {
+  [[ $1 =~ ^worker([1-9][0-9]?)$ ]] || die "$1 is not the name of a worker; expected worker1 to worker99"
+  local number=${BASH_REMATCH[1]}
+  worker=$1 node_name=$1 node_ip=198.18.0.$((10 + number)) pod_range=198.18.$((10 + number)).0/24
+  node_state=$state/$1 node_pids=$pids/$1 node_logs=$logs/$1 node_cgroup=$BATON_NAME/$1
+}
+
+# workers: prints the names of the workers, whether they are on or off.
+workers() { find "$pids" -maxdepth 1 -name 'worker*' -type d -printf '%f\n' 2>/dev/null | sort -V; }
+
+# worker_holder: pid of process 1 of the worker, as the cluster sees it; nothing while the worker is off.
+worker_holder() { cat "$node_pids/holder.pid" 2>/dev/null || true; }
+
+# inside COMMAND...: runs in all namespaces of the node.
 inside() {
-  nsenter --target "$(holder)" --net --mount --pid -- "$@"
+  [ -n "$worker" ] || { in_cluster "$@"; return; }
+  in_cluster nsenter --target "$(worker_holder)" --net --mount --pid --uts -- "$@"
 }
 
 # alive NAME: is the daemon NAME running? Its pid counts inside the cluster only.
 alive() {
   local pid
-  pid="$(cat "$pids/$1.pid" 2>/dev/null)" || return 1
+  pid="$(cat "$node_pids/$1.pid" 2>/dev/null)" || return 1
   inside grep -Fqz -e "$1" "/proc/$pid/cmdline" 2>/dev/null
 }
 
@@ -82,12 +104,12 @@ ensure() {
   local name=$1
   shift
   alive "$name" && return 0
-  rm -f "$pids/$name.pid"
+  rm -f "$node_pids/$name.pid"
   # shellcheck disable=SC2016  # expanded by the inner shell, whose pid it is
   inside setsid --fork env -i PATH="${daemon_path:-$PATH}" HOME=/root bash -c \
     'echo "$$" >"$1"; exec 8>&- >>"$2" 2>&1 </dev/null; shift 2; exec "$@"' \
-    start "$pids/$name.pid" "$logs/$name.log" "$@"
-  wait_until "the process of $name" true test -s "$pids/$name.pid"
+    start "$node_pids/$name.pid" "$node_logs/$name.log" "$@"
+  wait_until "the process of $name" true test -s "$node_pids/$name.pid"
 }
 
 # ensure_component NAME ARGUMENT...: like `ensure`, for a program of Kubernetes. The source build has all in one program.
@@ -104,7 +126,7 @@ ensure_component() {
 # signal NAME SIGNAL: to a daemon of this cluster.
 signal() {
   alive "$1" || die "$1 does not run in this checkout; start it with dev/kubernetes/up.sh"
-  inside kill "-$2" "$(cat "$pids/$1.pid")"
+  inside kill "-$2" "$(cat "$node_pids/$1.pid")"
 }
 
 # wait_for WHAT DAEMON COMMAND...: waits until COMMAND succeeds. Ends the script if DAEMON exits or stops logging new
@@ -113,15 +135,15 @@ wait_for() {
   local daemon=$2
   wait_until "$1" daemon_progress daemon_ready "${@:3}" || daemon_failed "is not ready"
 }
-daemon_progress() { distinct_messages <"$logs/$daemon.log" | sed -E 's/^[IWEF][0-9]{4} [^]]*\] //'; }
+daemon_progress() { distinct_messages <"$node_logs/$daemon.log" | sed -E 's/^[IWEF][0-9]{4} [^]]*\] //'; }
 daemon_ready() {
   ! "$@" >/dev/null 2>&1 || return 0
   alive "$daemon" || daemon_failed "has exited"
   return 1
 }
 daemon_failed() {
-  say "error: $daemon $1; the end of $logs/$daemon.log:"
-  tail -n 25 "$logs/$daemon.log" | cut -c1-300 | sed 's/^/    /' >&2
+  say "error: $daemon $1; the end of $node_logs/$daemon.log:"
+  tail -n 25 "$node_logs/$daemon.log" | cut -c1-300 | sed 's/^/    /' >&2
   exit 1
 }
 

@@ -11,6 +11,10 @@ etcd="$("$kube/build.sh" etcd)"
 # request timeouts, and the operator loses its Lease.
 renice --priority -15 --pid $$ >/dev/null || say "- cannot raise the priority of the control plane"
 
+# With workers, Kubernetes notices a dead node after 20 s and evicts its pods 10 s later, instead of after 50 s and 300 s.
+tolerated=300 grace=50s
+[ ! -e "$pids/with-workers" ] || tolerated=10 grace=20s
+
 mkdir -p "$state/etcd"
 # In memory: loading a large image keeps a small machine's disk busy, and the API must
 # not have to wait for it. Like every mount of this cluster it ends with the holder.
@@ -38,6 +42,7 @@ ensure_component kube-apiserver \
   --service-account-signing-key-file="$pki/service-account.key" \
   --service-cluster-ip-range="$service_range" \
   --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction \
+  --default-not-ready-toleration-seconds="$tolerated" --default-unreachable-toleration-seconds="$tolerated" \
   --allow-privileged --profiling=false
 signal kube-apiserver CONT # in case apiserver.sh paused it
 wait_for "the API server" kube-apiserver api_ready
@@ -47,6 +52,6 @@ ensure_component kube-controller-manager \
   --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" --bind-address=127.0.0.1 \
   --service-account-private-key-file="$pki/service-account.key" --root-ca-file="$pki/ca.crt" \
   --cluster-signing-cert-file="$pki/ca.crt" --cluster-signing-key-file="$pki/ca.key" \
-  --use-service-account-credentials --leader-elect=false --profiling=false \
+  --use-service-account-credentials --leader-elect=false --profiling=false --node-monitor-grace-period="$grace" \
   --kube-api-qps=500 --kube-api-burst=1000 --flex-volume-plugin-dir="$state/volume-plugins"
 wait_for "the controller manager" kube-controller-manager account_ready

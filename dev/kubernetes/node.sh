@@ -1,20 +1,22 @@
 #!/bin/bash
 # Adds a node to this checkout's control plane (containerd, kubelet, kube-proxy, the
 # scheduler, cluster DNS and the volume provisioner, all in the holder's namespaces)
-# and waits until it is Ready.
+# and waits until it is Ready. With the name of a worker, starts only the first three, in
+# the namespaces that worker.sh has made.
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
+[ "$#" = 0 ] || use_worker "$1"
 coredns="$("$kube/build.sh" coredns)"
 runc="$("$kube/build.sh" runc)/runc"
 containerd="$("$kube/build.sh" containerd)"
-config="$state/config"
+config="$node_state/config"
 
 # prepare_mounts: the paths that containerd and kubelet have built in become this
 # cluster's own. Only processes inside see that.
 prepare_mounts() {
-  mkdir -p "$state"/{kubelet,cni-results} /var/lib/kubelet /var/lib/cni /var/log/containers /run/containerd
+  mkdir -p "$node_state"/{kubelet,cni-results} "$volumes" /var/lib/kubelet /var/lib/cni /var/log/containers /run/containerd
   # shellcheck disable=SC2016  # expanded by the inner shell
   inside bash -euc '
     findmnt -n /var/lib/kubelet >/dev/null && exit 0
@@ -24,7 +26,9 @@ prepare_mounts() {
     mount --bind "$1/cni-results" /var/lib/cni
     mount --bind "$1/kubelet" /var/lib/kubelet
     mount --make-rshared /var/lib/kubelet
-  ' mounts "$state"
+    # The workers see every volume that the provisioner mounts here.
+    [ -n "$3" ] || mount --bind --make-shared "$2" "$2"
+  ' mounts "$node_state" "$volumes" "$worker"
 }
 
 # prepare_cgroups: kubelet removes pods it does not know from below its root; so
@@ -32,15 +36,15 @@ prepare_mounts() {
 prepare_cgroups() {
   local top
   if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
-    mkdir -p "/sys/fs/cgroup/$BATON_NAME"
+    mkdir -p "/sys/fs/cgroup/$node_cgroup"
     return
   fi
   for top in /sys/fs/cgroup/*/; do
-    mkdir -p "$top$BATON_NAME"
+    mkdir -p "$top$node_cgroup"
   done
   top=/sys/fs/cgroup/cpuset
-  cat $top/cpuset.cpus >"$top/$BATON_NAME/cpuset.cpus"
-  cat $top/cpuset.mems >"$top/$BATON_NAME/cpuset.mems"
+  cat $top/cpuset.cpus >"$top/$node_cgroup/cpuset.cpus"
+  cat $top/cpuset.mems >"$top/$node_cgroup/cpuset.mems"
 }
 
 # set_cpu_weight: by default, all pods together would get the CPU share of one process, and starve on a busy machine.
@@ -56,8 +60,8 @@ write_configs() {
   local template
   mkdir -p "$config/cni"
   for template in "$kube"/config/*; do
-    sed -e "s|@STATE@|$state|g" -e "s|@PKI@|$pki|g" -e "s|@SOCKETS@|$pids|g" \
-      -e "s|@CONTAINERD@|$containerd|g" -e "s|@RUNC@|$runc|g" -e "s|@NAME@|$BATON_NAME|g" \
+    sed -e "s|@STATE@|$node_state|g" -e "s|@PKI@|$pki|g" -e "s|@SOCKETS@|$node_pids|g" \
+      -e "s|@CONTAINERD@|$containerd|g" -e "s|@RUNC@|$runc|g" -e "s|@CGROUP@|$node_cgroup|g" \
       -e "s|@NODE_IP@|$node_ip|g" -e "s|@NODE_NAME@|$node_name|g" \
       -e "s|@POD_RANGE@|$pod_range|g" -e "s|@DNS_IP@|$dns_ip|g" "$template" >"$config/$(basename "$template")"
   done
@@ -67,15 +71,18 @@ write_configs() {
 start_containerd() {
   daemon_path="$containerd/usr/bin:$PATH" \
     ensure containerd "$containerd/usr/bin/containerd" -c "$config/containerd.toml"
-  wait_for containerd containerd test -S "$pids/containerd.sock"
+  wait_for containerd containerd test -S "$node_pids/containerd.sock"
 }
 
-start_node() {
+start_scheduler() {
   ensure_component kube-scheduler --kubeconfig="$pki/scheduler.kubeconfig" \
     --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" --bind-address=127.0.0.1 \
     --leader-elect=false --profiling=false
+}
+
+start_node() {
   ensure_component kubelet --config="$config/kubelet.yaml" \
-    --kubeconfig="$pki/kubelet.kubeconfig" --cert-dir="$pki" \
+    --kubeconfig="$pki/$node_name.kubeconfig" --cert-dir="$pki" --node-labels="$(cat "$node_pids/labels" 2>/dev/null)" \
     --hostname-override="$node_name" --node-ip="$node_ip"
   ensure_component kube-proxy --config="$config/proxy.yaml"
 }
@@ -90,7 +97,7 @@ start_dns() {
 start_provisioner() {
   alive provisioner && return 0
   "$kube/enter.sh" kubectl apply --server-side --force-conflicts -f "$config/storage.yaml" >/dev/null
-  ensure provisioner /usr/bin/python3 "$kube/provisioner.py" "$api_url" "$pki" "$node_name" "$volumes"
+  ensure provisioner /usr/bin/python3 "$kube/provisioner.py" "$api_url" "$pki" "$volumes"
 }
 
 prepare_cgroups
@@ -98,6 +105,13 @@ set_cpu_weight
 prepare_mounts
 write_configs
 start_containerd
+if [ -n "$worker" ]; then
+  "$BATON_ROOT/dev/images/load.sh" --worker "$worker"
+  start_node
+  wait_for "$worker" kubelet node_ready
+  exit
+fi
+start_scheduler
 start_node
 "$BATON_ROOT/dev/images/load.sh" pause
 start_dns

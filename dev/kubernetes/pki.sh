@@ -4,7 +4,8 @@
 # with the name that Kubernetes' built-in roles are bound to. So nothing in the
 # cluster skips a check that a real one makes.
 #
-# usage: dev/kubernetes/pki.sh   fills .run/kubernetes/pki, writes .run/kubeconfig
+# usage: dev/kubernetes/pki.sh          fills .run/kubernetes/pki, writes .run/kubeconfig
+#        dev/kubernetes/pki.sh WORKER   adds the certificates of a worker
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
@@ -57,7 +58,18 @@ contexts:
 CONFIG
 }
 
+certify_kubelet() {
+  certify "$node_name-server" "/CN=$node_name" serverAuth "IP:$node_ip,DNS:$node_name"
+  client "$node_name" "/O=system:nodes/CN=system:node:$node_name"
+}
+
 umask 077
+if [ "$#" = 1 ]; then
+  use_worker "$1"
+  cd "$pki"
+  certify_kubelet
+  exit
+fi
 rm -rf "$pki"
 mkdir -p "$pki"
 cd "$pki"
@@ -70,7 +82,7 @@ client admin "/O=system:masters/CN=admin"
 client kubelet-client "/O=system:masters/CN=kube-apiserver"
 client controller-manager "/CN=system:kube-controller-manager"
 client scheduler "/CN=system:kube-scheduler"
-client kubelet "/O=system:nodes/CN=system:node:$node_name"
+certify_kubelet
 client proxy "/CN=system:kube-proxy"
 client coredns "/CN=system:coredns"
 cp admin.kubeconfig "$kubeconfig"

@@ -1,10 +1,10 @@
-"""Provisions, expands and removes the PersistentVolumes of the local node.
+"""Provisions, expands and removes the PersistentVolumes of the local nodes.
 
 Each volume is a sparse XFS image on a loop device, so it fills up like a disk. XFS is used because expanding a mounted
 ext4 file system needs CAP_SYS_RESOURCE, which many CI containers lack. The kernel detaches a loop device when its last
 mount ends. All state is in the API server and in FOLDER, so the process can be restarted at any time.
 
-usage: provisioner.py API_URL PKI_FOLDER NODE FOLDER     started by node.sh, in the cluster's namespaces
+usage: provisioner.py API_URL PKI_FOLDER FOLDER     started by node.sh, in the cluster's namespaces
 """
 
 import json
@@ -31,6 +31,10 @@ PROVISIONER = "dev.baton.dev/loop"
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 # The controller manager sets this on a claim that waits for the provisioner of its StorageClass.
 REQUESTED_FROM = "volume.kubernetes.io/storage-provisioner"
+# The scheduler sets this on a claim of a class with WaitForFirstConsumer.
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+# By class, the label in which a node must agree with the selected one to use a volume. Other classes use the host name.
+REACH = {"zone": "topology.kubernetes.io/zone", "network": "kubernetes.io/os"}
 CLAIMS = "/api/v1/persistentvolumeclaims"
 VOLUMES = "/api/v1/persistentvolumes"
 # mkfs.xfs refuses anything smaller.
@@ -152,9 +156,8 @@ def requested(claim: Object) -> str:
 class Provisioner:
     """Makes the disks and the PersistentVolumes match the claims."""
 
-    def __init__(self, api: Api, node: str, folder: Path) -> None:
+    def __init__(self, api: Api, folder: Path) -> None:
         self.api = api
-        self.node = node
         self.folder = folder
 
     def reconcile(self) -> bool:
@@ -185,7 +188,6 @@ class Provisioner:
             return
         disk = Disk(self.folder, name)
         disk.create(parse_bytes(requested(claim)))
-        on_node = {"key": "kubernetes.io/hostname", "operator": "In", "values": [self.node]}
         volume = {
             "metadata": {"name": name, "annotations": {PROVISIONED_BY: PROVISIONER}},
             "spec": {
@@ -193,13 +195,22 @@ class Provisioner:
                 "capacity": {"storage": requested(claim)},
                 "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
                 "local": {"path": str(disk.folder)},
-                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_node]}]}},
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [self.reach(claim)]}]}},
                 "persistentVolumeReclaimPolicy": "Delete",
                 "storageClassName": spec["storageClassName"],
             },
         }
         self.api.send("POST", VOLUMES, volume)
         log.info("provisioned: volume=%s claim=%s size=%s", name, claim["metadata"]["name"], requested(claim))
+
+    def reach(self, claim: Object) -> Object:
+        """Returns the requirement for the nodes that can use a claim's volume."""
+        selected = annotation(claim, SELECTED_NODE)
+        if selected is None:
+            return {"key": "kubernetes.io/os", "operator": "Exists"}
+        key = REACH.get(claim["spec"]["storageClassName"], "kubernetes.io/hostname")
+        labels = self.api.send("GET", f"/api/v1/nodes/{selected}")["metadata"]["labels"]
+        return {"key": key, "operator": "In", "values": [labels[key]]}
 
     def expand(self, claim: Object, volume: Object) -> None:
         """Expands a volume if its claim requests more. The API server refuses that if the class is not expandable."""
@@ -233,10 +244,10 @@ def attempt(name: str, step: Callable[[], None]) -> bool:
 
 def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
-    url, pki, node, folder = sys.argv[1:]
+    url, pki, folder = sys.argv[1:]
     Path(folder).mkdir(exist_ok=True)
     api, changed = Api(url, Path(pki)), threading.Event()
-    provisioner = Provisioner(api, node, Path(folder))
+    provisioner = Provisioner(api, Path(folder))
     for path in (CLAIMS, VOLUMES):
         threading.Thread(target=api.watch, args=(path, changed), daemon=True).start()
     while True:

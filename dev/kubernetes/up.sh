@@ -1,17 +1,17 @@
 #!/bin/bash
 # Starts this checkout's local Kubernetes and waits until it is ready: a whole node, or with --control-plane only the API,
 # which is enough for tests of resources, watches and leases. A second run restarts the daemons that have died. A running
-# cluster of another version is replaced.
+# cluster of another version is replaced. With --workers, the pods run on three further nodes in three zones; see worker.sh.
 #
-# usage: [BATON_KUBERNETES=1.30|1.34|source] dev/kubernetes/up.sh [--control-plane]      writes .run/kubeconfig
+# usage: [BATON_KUBERNETES=1.30|1.34|source] dev/kubernetes/up.sh [--control-plane|--workers]      writes .run/kubeconfig
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
 case "${1:-}" in
-  '') scope=node parts=(kubernetes etcd helm coredns runc containerd) ;;
+  '' | --workers) scope=node parts=(kubernetes etcd helm coredns runc containerd) ;;
   --control-plane) scope=control-plane parts=(kubernetes etcd helm) ;;
-  *) die "usage: dev/kubernetes/up.sh [--control-plane]" ;;
+  *) die "usage: dev/kubernetes/up.sh [--control-plane|--workers]" ;;
 esac
 BATON_KUBERNETES="$("$kube/version.sh")"
 export BATON_KUBERNETES
@@ -47,10 +47,16 @@ if ! reusable; then
   echo "$BATON_KUBERNETES" >"$pids/version"
 fi
 link_clients
+[ "${1:-}" != --workers ] || touch "$pids/with-workers"
 "$kube/control-plane.sh"
 say "- control plane ready after $(seconds_since "$start") s"
 if [ "$scope" = node ]; then
   "$kube/node.sh"
   say "- node ready after $(seconds_since "$start") s"
+fi
+if [ "${1:-}" = --workers ]; then
+  "$kube/enter.sh" kubectl taint node "$node_name" --overwrite node-role.kubernetes.io/control-plane:NoSchedule >/dev/null
+  "$kube/worker.sh" add worker1 worker2 worker3 8>&-
+  say "- workers ready after $(seconds_since "$start") s"
 fi
 say "- use it with dev/kubectl and dev/helm, or dev/kubernetes/enter.sh COMMAND"

@@ -8,9 +8,9 @@ authentication:
   webhook: {enabled: true}
   x509: {clientCAFile: "@PKI@/ca.crt"}
 authorization: {mode: Webhook}
-tlsCertFile: "@PKI@/server.crt"
-tlsPrivateKeyFile: "@PKI@/server.key"
-cgroupRoot: "/@NAME@"
+tlsCertFile: "@PKI@/@NODE_NAME@-server.crt"
+tlsPrivateKeyFile: "@PKI@/@NODE_NAME@-server.key"
+cgroupRoot: "/@CGROUP@"
 cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false

@@ -5,7 +5,7 @@ kind: KubeProxyConfiguration
 clientConnection: {kubeconfig: "@PKI@/proxy.kubeconfig"}
 mode: nftables
 hostnameOverride: "@NODE_NAME@"
-clusterCIDR: "@POD_RANGE@"
+clusterCIDR: 198.18.0.0/16
 conntrack: {maxPerCore: 0}
 # Else a change of endpoints may wait for a second when another one, of any Service, came just before.
 nftables: {minSyncPeriod: 100ms}
