@@ -53,12 +53,15 @@ alerts() {
   rm "$rules"
 }
 
-# openshift: checks that the operator's pods have no fixed IDs on OpenShift, unless the user has set one.
+# openshift: checks that the operator's pods have no fixed IDs on OpenShift, unless the user has set one, and that the
+# operator may write endpoints there.
 openshift() {
   local ids
   ids="$(render --api-versions security.openshift.io/v1 --set podSecurityContext.fsGroup=7 \
     --show-only templates/deployment.yaml | grep -Eo '(runAsUser|runAsGroup|fsGroup): .*')"
   [ "$ids" = 'fsGroup: 7' ] || die "expected only fsGroup: 7 on OpenShift, but the chart sets $ids"
+  [[ "$(render --api-versions security.openshift.io/v1)" == *'resources: [endpointslices/restricted]'* ]] ||
+    die "the chart does not grant endpointslices/restricted on OpenShift"
 }
 
 case "${1:-}" in

@@ -12,10 +12,10 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/test/stages.sh
 . dev/test/stages.sh
 
-gate=(build sources oldest offline servers e2e)
-all=("${gate[@]}" instances matrix newest packages release install upgrade)
+gate=(build sources oldest offline servers e2e smoke)
+all=("${gate[@]}" instances nodes matrix newest packages release install upgrade)
 # The benchmarks run only when they are named.
-known=("${all[@]}" benchmark benchmark_backups)
+known=("${all[@]}" benchmark benchmark_backups benchmark_nodes)
 
 case "$*" in
   '') stages=("${gate[@]}") ;;

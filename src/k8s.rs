@@ -19,6 +19,7 @@ pub mod recovery_switch;
 pub mod registrations;
 pub(crate) mod replicas;
 pub mod requests;
+pub(crate) mod restored;
 pub mod reviews;
 pub mod secrets;
 pub mod settings;

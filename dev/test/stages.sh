@@ -9,6 +9,8 @@ pure='package(=baton-core) | package(=baton-engine)'
 frozen='binary(=operator) & test(without_the_api_server)'
 # The only test of servers that Baton runs that is part of the gate.
 smoke='binary(=instances) & test(/^smoke::/)'
+# The tests that need worker nodes, and must run alone.
+nodes='binary(=instances) & test(/^nodes::/)'
 # Chart values with which a debug build of the operator keeps up beside many servers on two cores.
 busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
@@ -40,11 +42,18 @@ node_with() {
   BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
 }
 
+# workers_with INSTANCE VALUES [PROGRAM]: starts three worker nodes with the operator.
+workers_with() {
+  compile
+  kubernetes "$1" 1.34 --workers
+  BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh baton
+  operator_for_instances "$2" mysql-8.4
+}
+
 # operator_for_instances VALUES IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
 operator_for_instances() {
   dev/images/load.sh "${@:2}"
-  # The CRDs may remain from the release of tests/e2e.
-  dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace --take-ownership \
+  dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace \
     --set image.tag=dev,instances.enabled=true,backups.enabled=true,users.enabled=true --set "$1" --wait --timeout 300s >/dev/null
 }
 
@@ -117,15 +126,24 @@ stage_servers() {
 }
 
 stage_e2e() {
-  # A filter may select tests of only one of the two runs.
-  local status=0 empty=${NEXTEST_FILTER:+warn}
   node_with e2e 1.34
-  nextest 'binary(=e2e)' --no-tests "${empty:-fail}" || status=1
-  dev/helm uninstall baton --namespace baton-demo --ignore-not-found --wait
-  dev/kubectl delete namespace baton-demo --ignore-not-found --wait=false
-  operator_for_instances "$busy_node,replicaCount=1" mysql-8.4
-  nextest "$smoke" --no-tests "${empty:-fail}" || status=1
-  return "$status"
+  nextest 'binary(=e2e)'
+}
+
+stage_smoke() {
+  workers_with smoke "$busy_node,replicaCount=2"
+  nextest "$smoke"
+}
+
+stage_nodes() {
+  workers_with nodes "$busy_node,replicaCount=2"
+  nextest "$nodes" --no-capture
+}
+
+stage_benchmark_nodes() {
+  [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
+  workers_with benchmark replicaCount=2 "${BATON_BINARY:-$PWD/target/release/baton}"
+  nextest "$nodes & test(/::benchmark::/)" --run-ignored all --no-capture
 }
 
 stage_instances() {
@@ -133,7 +151,7 @@ stage_instances() {
   for name in 5.7 8.4; do dev/mysql/fetch.sh "$name" >/dev/null; done
   node_with instances 1.34
   operator_for_instances "$busy_node,replicaCount=2" mysql-8.0 mysql-8.4
-  nextest "binary(=instances) & not ($smoke)" --success-output final
+  nextest "binary(=instances) & not ($smoke | $nodes)" --success-output final
 }
 
 stage_benchmark() {

@@ -38,6 +38,9 @@ pub(super) enum Instance {
     Install {
         /// Target directory.
         dir: PathBuf,
+        /// Directory whose content is deleted first. Can be repeated.
+        #[arg(long, value_name = "DIR")]
+        clear: Vec<PathBuf>,
     },
     /// Run the instance manager, which creates the data directory and supervises mysqld.
     Run(Box<Run>),
@@ -195,7 +198,9 @@ fn all_interfaces(port: u16) -> SocketAddr {
 
 pub(super) fn run(command: Instance) -> ExitCode {
     let outcome = match command {
-        Instance::Install { dir } => instance::install(&dir),
+        Instance::Install { dir, clear } => {
+            clear.iter().try_for_each(|it| instance::clear(it)).and_then(|()| instance::install(&dir))
+        }
         Instance::Run(args) => manage(*args),
         Instance::Check(args) => check(args),
         Instance::Backup(args) => back_up(*args),

@@ -11,18 +11,23 @@ mod accounts;
 mod admission;
 mod binary_logs;
 pub(super) mod certificates;
+mod claims;
 pub(super) mod containers;
 pub(super) mod engine_view;
+mod healing;
 mod init_sql;
 pub(crate) mod manager;
 pub(crate) mod members;
+mod nodes;
 mod objects;
 pub(super) mod observe;
 mod options;
+mod placement;
 mod pod;
 mod reconcile;
 mod repairs;
 mod restore;
+mod retained;
 mod role_labels;
 mod secrets;
 mod spec;
@@ -98,12 +103,17 @@ pub(crate) async fn run(
     shared: Shared,
     settings: Option<InstanceSettings>,
     namespaces: Vec<String>,
+    reads_nodes: bool,
     known: watch::Receiver<Known>,
 ) {
     loop {
         shared.wait_until_leads(true).await;
+        let client = (reads_nodes && settings.is_some()).then(|| shared.low_priority_client.clone());
+        let listed = watch::Sender::default();
+        let nodes = reads_nodes.then(|| listed.subscribe());
         tokio::select! {
-            () = control(&shared, settings.clone(), &namespaces, known.clone()) => return,
+            () = control(&shared, settings.clone(), &namespaces, nodes, known.clone()) => return,
+            never = nodes::watch(client, &listed) => match never {},
             () = shared.wait_until_leads(false) => {}
         }
     }
@@ -113,6 +123,7 @@ async fn control(
     shared: &Shared,
     settings: Option<InstanceSettings>,
     namespaces: &[String],
+    nodes: Option<watch::Receiver<nodes::Listed>>,
     mut known: watch::Receiver<Known>,
 ) {
     let (store, mut writer) = store();
@@ -120,7 +131,7 @@ async fn control(
     let pods = if settings.is_some() { pod_triggers(shared, namespaces) } else { stream::empty().boxed() };
     let controllers = Arc::new(Mutex::new(Controllers::new()));
     let (shared, controllers_of_tracker) = (shared.clone(), Arc::clone(&controllers));
-    let tracker = Tracker { shared, settings, writer, seen: Known::new(), controllers: controllers_of_tracker };
+    let tracker = Tracker { shared, settings, nodes, writer, seen: Known::new(), controllers: controllers_of_tracker };
     known.mark_changed();
     let clusters = stream::unfold((known, tracker), async |(mut known, mut tracker)| {
         known.changed().await.ok()?;
@@ -154,6 +165,7 @@ fn pod_triggers(shared: &Shared, namespaces: &[String]) -> BoxStream<'static, Ob
 struct Tracker {
     shared: Shared,
     settings: Option<InstanceSettings>,
+    nodes: Option<watch::Receiver<nodes::Listed>>,
     writer: Writer<Queued>,
     seen: Known,
     controllers: Arc<Mutex<Controllers>>,
@@ -177,7 +189,8 @@ impl Tracker {
         let changed = self.seen.iter().filter(|(key, new)| before.get(*key).is_none_or(|old| !Arc::ptr_eq(old, new)));
         let mut triggers = Vec::new();
         for (key, _) in changed {
-            let new = || InstanceController::new(self.shared.clone(), self.settings.clone(), key.clone());
+            let new =
+                || InstanceController::new(self.shared.clone(), self.settings.clone(), self.nodes.clone(), key.clone());
             controllers.entry(key.clone()).or_insert_with(|| Arc::new(new().into()));
             self.writer.apply_watcher_event(&Event::Apply(queued(key)));
             triggers.push(ObjectRef::new(&key.name).within(&key.namespace));

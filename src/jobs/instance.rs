@@ -28,6 +28,7 @@ mod metrics;
 mod offline;
 mod options;
 mod paths;
+mod power;
 mod privileges;
 mod process;
 mod provision;
@@ -61,7 +62,11 @@ use tokio::{
 };
 
 use self::{files::Volume, manager::Manager, process::Mysqld};
-pub(crate) use self::{image::Image, install::install, paths::check as check_paths};
+pub(crate) use self::{
+    image::Image,
+    install::{clear, install},
+    paths::check as check_paths,
+};
 use super::listener;
 use crate::core::instances::settings::Config;
 
@@ -129,6 +134,11 @@ pub(crate) async fn run(settings: Settings) -> io::Result<()> {
         _ = interrupt.recv() => {}
     }
     shutdown::stop(&manager, server).await;
+    if manager.update(|state| state.marked)
+        && let Err(error) = power::end(manager.settings.volume())
+    {
+        tracing::warn!(%error, "failed to flush the volume; the next start counts as one after a power loss");
+    }
     Ok(())
 }
 

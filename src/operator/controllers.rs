@@ -31,7 +31,7 @@ impl Controllers {
         let (settings, namespaces, known) =
             (&self.settings, || self.settings.namespaces.clone(), || self.known.clone());
         let mut tasks = vec![
-            spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), known())),
+            spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), settings.nodes, known())),
             spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), known())),
         ];
         tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), known()))));

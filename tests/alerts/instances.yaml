@@ -54,6 +54,8 @@ tests:
       - { series: 'baton_instance_volume_used_bytes{cluster="prod/shop",name="shop-2"}', values: '80x70' }
       - { series: 'baton_instances_retained_claims{cluster="prod/shop"}', values: '1x70' }
       - { series: 'baton_instances_retained_claims{cluster="prod/crm"}', values: '0x70' }
+      - { series: 'baton_instances_crowded{cluster="prod/shop",domain="node"}', values: '1x70' }
+      - { series: 'baton_instances_crowded{cluster="prod/crm",domain="zone"}', values: '1x70' }
       - { series: 'baton_instances_certificate_expiry_timestamp_seconds{cluster="prod/shop"}', values: '500000x70' }
       - { series: 'baton_instances_certificate_expiry_timestamp_seconds{cluster="prod/crm"}', values: '700000x70' }
     promql_expr_test:
@@ -62,4 +64,5 @@ tests:
         exp_samples:
           - { labels: '{cluster="prod/shop", name="shop-1", alertname="BatonVolumeNearlyFull"}', value: 1 }
           - { labels: '{cluster="prod/shop", alertname="BatonRetainedClaims"}', value: 1 }
+          - { labels: '{cluster="prod/shop", alertname="BatonNodeLossUnsafe"}', value: 1 }
           - { labels: '{cluster="prod/shop", alertname="BatonCertificateExpiring"}', value: 1 }

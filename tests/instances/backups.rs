@@ -15,7 +15,7 @@ use crate::fixture::{
 };
 
 /// The node's address, as in `dev/kubernetes/cluster.sh`.
-const NODE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+pub const NODE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
 
 /// Runs `kubectl baton`.
 fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
@@ -23,7 +23,7 @@ fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
 }
 
 /// Creates the Secrets of the repository, and returns its part of a spec.
-fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Value {
+pub fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Value {
     let identity = fs::read_to_string(path("crates/baton-backup/tests/format-1/key.txt")).unwrap();
     let s3 =
         json!({ "access-key-id": KEY_ID, "secret-access-key": secret_key, "ca.crt": storage.certificate().unwrap() });
@@ -36,12 +36,8 @@ fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Value {
     json!({ "s3": s3, "encryption": { "secretName": "backup-key" } })
 }
 
-fn wait_for_reason(cluster: &Cluster, kind: &str, reason: &str) -> String {
-    text(&condition(&cluster.wait(reason, |it| condition(it, kind)["reason"] == reason), kind)["message"])
-}
-
 /// Waits until the `DROP` of a table is archived, and returns its GTID.
-fn find_drop(cluster: &Cluster, name: &str) -> String {
+pub fn find_drop(cluster: &Cluster, name: &str) -> String {
     let found = until("the archived DROP", || plugin(cluster, &["find-drop", "shop", name]));
     println!("   {found}");
     found.split(' ').next().unwrap().to_owned()
@@ -56,7 +52,7 @@ fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
     let mut backup = repository(&cluster, &storage, "wrong");
     backup["archive"] = json!({ "interval": "2s" });
     cluster.patch(&json!({ "backup": backup }));
-    assert!(wait_for_reason(&cluster, "Archiving", "RepositoryUnavailable").contains("SignatureDoesNotMatch"));
+    assert!(cluster.wait_for_reason("Archiving", "RepositoryUnavailable").contains("SignatureDoesNotMatch"));
     cluster.writes();
 
     cluster.case("the first backup starts by itself, and survives the loss of its pod and of the operator");
@@ -137,7 +133,7 @@ fn schedules_a_restore_test(cluster: &Cluster) {
         let found = cluster.get("mysqlbackupschedules", "often")?;
         ensure(condition(&found, "Stalled")["reason"] == "InvalidSchedule", found["status"].to_string())
     });
-    assert!(wait_for_reason(cluster, "BackedUp", "BackupLate").contains("spec.schedule is invalid"));
+    assert!(cluster.wait_for_reason("BackedUp", "BackupLate").contains("spec.schedule is invalid"));
     cluster.apply(&schedule("* * * * *"));
     until("the scheduled backup", || ensure(cluster.list("mysqlbackups").len() == 2, "it does not exist"));
     cluster.kubectl(&["patch", "mysqlbackupschedule", "often", "--type=merge", r#"--patch={"spec":{"suspend":true}}"#]);

@@ -3,6 +3,7 @@
 pub mod commands;
 mod faults;
 mod load;
+pub mod nodes;
 mod observe;
 pub mod programs;
 
@@ -28,6 +29,8 @@ pub const API_VERSION: &str = "mysql.baton.dev/v1alpha1";
 /// The `MysqlCluster` named `shop` and its namespace. Dropping it deletes the namespace, unless the test has failed.
 pub struct Cluster {
     pub namespace: String,
+    /// Whether the test acknowledges failovers, as a person could.
+    attended: bool,
     load: RefCell<Load>,
     /// Start of the current case.
     case_began: RefCell<Instant>,
@@ -56,7 +59,7 @@ impl Cluster {
         operator.unwrap_or_else(|error| panic!("the operator is not installed; run dev/test.sh instances: {error}"));
         let namespace = format!("{topic}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &namespace], "");
-        Self { namespace, load: RefCell::default(), case_began: RefCell::new(Instant::now()) }
+        Self { namespace, attended: true, load: RefCell::default(), case_began: RefCell::new(Instant::now()) }
     }
 
     /// Starts a cluster from [`small_spec`], and its writers.

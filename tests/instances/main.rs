@@ -17,6 +17,7 @@ mod fixture;
 mod lifecycle;
 mod loading;
 mod monitoring;
+mod nodes;
 mod operator;
 mod replacement;
 mod scaling;

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::fixture::{Cluster, ensure, stays, until};
 
 #[test]
-fn broken_replicas_are_replaced_until_two_claims_are_retained() {
+fn broken_replicas_are_replaced_and_their_claims_retained() {
     let cluster = Cluster::start("broken", &json!({}));
     let primary = cluster.primary();
     // This also halves the time for which the faults below must last.
@@ -38,21 +38,13 @@ fn broken_replicas_are_replaced_until_two_claims_are_retained() {
     cluster.wait_for_replacement(&behind);
     assert_eq!(cluster.retained().len(), 2);
 
-    cluster.case("another broken replica is not replaced while two claims are retained");
+    cluster.case("retained claims do not stop a further replacement, and only those without confirmed commits expire");
     let third = cluster.replicas().remove(0);
     until("the errant transaction", || cluster.try_sql(&third, write));
-    assert!(cluster.reason("TooManyRetainedClaims").contains(&third));
-    let instances = cluster.instances();
-    stays(|| {
-        assert_eq!(cluster.instances(), instances);
-        cluster.writes();
-    });
-
-    cluster.case("it is replaced once a retained claim is deleted");
-    cluster.kubectl(&["delete", "pvc", &corrupt]);
     cluster.wait_for_replacement(&third);
     cluster.assert_retained(&third, "ErrantTransactions");
-    cluster.assert_retained(&errant, "ErrantTransactions");
+    let expires = [&errant, &corrupt, &third].map(|claim| cluster.retained()[claim].contains("is deleted by"));
+    assert_eq!(expires, [false, true, false]);
     assert_eq!(cluster.primary(), primary);
     cluster.assert_no_row_is_lost();
 }

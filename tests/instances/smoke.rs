@@ -1,17 +1,17 @@
-//! The test of the gate: a short manifest gives a cluster that an application can use, and that survives a crash.
+//! The test of the gate: a short manifest gives a cluster that an application can use, and that survives the loss of a node.
 
 use std::collections::BTreeSet;
 
 use baton::testing::writers::Config;
 use serde_json::json;
 
-use crate::fixture::{Cluster, ensure, holds, small_spec, until};
+use crate::fixture::{Cluster, ensure, holds, nodes::worker, small_spec, until};
 
 #[test]
-fn short_manifest_gives_a_cluster_that_survives_a_crash() {
-    let cluster = Cluster::namespace("smoke");
+fn short_manifest_gives_a_cluster_that_survives_the_loss_of_a_node() {
+    let cluster = Cluster::on_workers("smoke");
     cluster.case("three durable servers with verified TLS");
-    cluster.create(&small_spec(&json!({})));
+    cluster.create(&small_spec(&json!({ "storage": { "className": "node" } })));
     cluster.apply_resource("MysqlDatabase", "app", &json!({ "clusterName": "shop" }));
     let grant = json!({ "database": "app", "privileges": ["SELECT", "INSERT", "DELETE", "CREATE"] });
     cluster.apply_resource(
@@ -20,6 +20,7 @@ fn short_manifest_gives_a_cluster_that_survives_a_crash() {
         &json!({ "clusterName": "shop", "secretName": "app", "grants": [grant] }),
     );
     cluster.settle();
+    cluster.wait("three zones", |object| holds(object, "SurvivesNodeLoss") && holds(object, "SurvivesZoneLoss"));
     cluster.wait("TlsVerified", |object| holds(object, "TlsVerified"));
     let instances = cluster.instances();
     assert_eq!(instances, ["shop-1", "shop-2", "shop-3"].map(str::to_owned).into());
@@ -43,8 +44,12 @@ fn short_manifest_gives_a_cluster_that_survives_a_crash() {
     assert_eq!(until("the login", || cluster.log_in(&secret)), "app@%");
     cluster.start_writers_with(Config { password: secret["password"].clone(), ..cluster.light_load() });
 
-    cluster.case("the primary crashes, and returns as a replica");
-    let old = cluster.crash_primary();
+    cluster.case("the primary's node loses power, and the primary returns as a replica");
+    let old = cluster.primary();
+    let node = cluster.node(&old);
+    worker("power-off", &[&node]);
+    cluster.wait_for_other_primary(&old);
+    worker("power-on", &[&node]);
     cluster.settle();
     assert_eq!(cluster.instances(), instances);
     assert_eq!(cluster.instance(&old)["role"], "Replica");

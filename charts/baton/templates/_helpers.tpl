@@ -214,6 +214,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, create, patch, delete]
+{{- include "baton.restrictedEndpointsRule" . }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
@@ -277,6 +278,15 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 {{- end -}}
 
+{{- /* OpenShift refuses an EndpointSlice with a pod's address without this permission. */ -}}
+{{- define "baton.restrictedEndpointsRule" -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices/restricted]
+  verbs: [create]
+{{- end }}
+{{- end -}}
+
 {{- /* The namespaceSelector for the namespaces that the operator manages. */ -}}
 {{- define "baton.namespaceSelector" -}}
 {{- with .Values.namespaces -}}
@@ -325,6 +335,7 @@ variables.new.?instances.orValue(null) != null && variables.new.?instances != va
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, create, patch]
+{{- include "baton.restrictedEndpointsRule" . }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]

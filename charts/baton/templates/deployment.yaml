@@ -218,23 +218,18 @@ spec:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
+      {{- with include "baton.apiSecrets" . | fromJson }}
           volumeMounts:
-            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
-            - name: tmp
-              mountPath: /tmp
-            {{- range $name, $_ := include "baton.apiSecrets" . | fromJson }}
+            {{- range $name, $_ := . }}
             - name: {{ $name }}
               mountPath: /etc/baton/{{ $name }}
               readOnly: true
             {{- end }}
       volumes:
-        - name: tmp
-          emptyDir:
-            medium: Memory
-            sizeLimit: 16Mi
-        {{- range $name, $secret := include "baton.apiSecrets" . | fromJson }}
+        {{- range $name, $secret := . }}
         - name: {{ $name }}
           secret:
             secretName: {{ $secret }}
             defaultMode: 0440
         {{- end }}
+      {{- end }}

@@ -2,6 +2,10 @@
 //! removed. Nothing here chooses a primary or changes replication. The engine does that, as for any other server.
 
 pub mod cause;
+#[doc(hidden)]
+pub mod exposure;
+#[doc(hidden)]
+pub mod nodes;
 pub mod plan;
 pub mod protocol;
 pub mod settings;

@@ -26,6 +26,7 @@ use crate::{
     session::Session,
     survey::Survey,
 };
+use baton_core::instances::settings::RELAY_LOG_IN_DOUBT;
 use baton_core::model::{
     gtid::GtidSet,
     id::ServerAddr,
@@ -338,6 +339,7 @@ impl ProbeResult {
             source_test: self.source_test(),
             binlog_sync: binlog_sync::state(self.version, flush("sync_binlog"), flush("flush_log")),
             free_connections: free_connections(&row, cache),
+            relay_log_in_doubt: flush("sync_relay_log") == RELAY_LOG_IN_DOUBT,
             ..setup::read(cache, self.version, &executed)
         };
         Ok(Box::new(Observation {

@@ -22,6 +22,7 @@ use crate::{
     backup::protocol::{ASSIGN, ArchiveReport, Assignment},
     controllers::instances::{certificates, digest, manager::Managers, observe::pod_problem},
     core::{instances::protocol::CONTROL_PORT, model::id::ServerAddr},
+    k8s::restored::is_orphan,
     k8s::{
         apply::apply,
         cache::list_selected,
@@ -51,10 +52,11 @@ pub(super) async fn ensure(client: &Client, builder: &Builder<'_>) -> Result<Man
     let mut wanted = builder.archiver();
     let (name, hash) = (wanted.name_any(), digest(&json!(wanted.spec)));
     let found = Box::pin(call("read the archiver's Deployment", api.get_opt(&name))).await?;
-    if found.as_ref().is_some_and(|found| !pods::is_owned(found, builder.cluster)) {
+    let restored = found.as_ref().is_some_and(|found| is_orphan(found, &builder.cluster.name_any()));
+    if !restored && found.as_ref().is_some_and(|found| !pods::is_owned(found, builder.cluster)) {
         return Err(conflict("Deployment", &name));
     }
-    if found.is_none_or(|found| found.annotations().get(ANNOTATION_HASH) != Some(&hash)) {
+    if restored || found.is_none_or(|found| found.annotations().get(ANNOTATION_HASH) != Some(&hash)) {
         wanted.annotations_mut().insert(ANNOTATION_HASH.to_owned(), hash);
         Box::pin(apply(&api, &name, "apply the archiver's Deployment", &wanted)).await?;
     }
@@ -65,7 +67,7 @@ async fn identity(client: &Client, cluster: &MysqlCluster) -> Result<Managers, P
     let api: Api<Secret> = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
     let name = pods::secret_name(&cluster.name_any());
     let secret = match call("read the archiver's Secret", api.get_opt(&name)).await? {
-        Some(found) if pods::is_owned(&found, cluster) => found,
+        Some(found) if pods::is_owned(&found, cluster) || is_orphan(&found, &cluster.name_any()) => found,
         Some(_) => return Err(conflict("Secret", &name)),
         None => {
             let content = certificates::new_identity().map_err(|error| Problem::new(UNAVAILABLE, error))?;

@@ -9,7 +9,7 @@ use k8s_openapi::{
         batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule},
         core::v1::{
             Container, ContainerPort, EphemeralVolumeSource, LocalObjectReference, PersistentVolumeClaimSpec,
-            PersistentVolumeClaimTemplate, PodSecurityContext, PodSpec, PodTemplateSpec, Volume,
+            PersistentVolumeClaimTemplate, PodSecurityContext, PodSpec, PodTemplateSpec, SecurityContext, Volume,
             VolumeResourceRequirements,
         },
     },
@@ -39,7 +39,7 @@ use crate::{
     k8s::jobs::{
         self,
         options::PodOptions,
-        pod::{mount, secret_volume, text, tmp},
+        pod::{mount, secret_volume, text},
     },
 };
 
@@ -116,17 +116,23 @@ impl Builder<'_> {
             requests: amounts(&[("cpu", "20m"), ("memory", "64Mi")]),
             limits: amounts(&[("cpu", "2"), ("memory", "4Gi")]),
         };
+        let spool = self.given().volumes.into_iter().flatten().find(|volume| volume.name == "spool");
         let container = Container {
             name: ARCHIVER.to_owned(),
             image: Some(self.settings.image.clone()),
             image_pull_policy: self.settings.pull_policy.clone(),
             args: Some(vec!["job".to_owned(), "archive".to_owned()]),
-            env: Some(vec![text("BATON_REPOSITORY_FILE", "/tmp/repository.json")]),
+            env: Some(vec![text("BATON_REPOSITORY_FILE", "/dev/shm/repository.json"), text("BATON_SPOOL_DIR", "/tmp")]),
             resources: Some(containers::resources(&resources)),
-            volume_mounts: Some(vec![mount("spool", "/var/spool/baton", true), mount("tmp", "/tmp", true)]),
+            volume_mounts: spool.as_ref().map(|volume| vec![mount(&volume.name, "/tmp", true)]),
+            // `kubectl drain` refuses a pod with an `emptyDir`, so the spool is in the container's own file system.
+            security_context: Some(SecurityContext {
+                read_only_root_filesystem: Some(spool.is_some()),
+                ..containers::context()
+            }),
             ..Container::default()
         };
-        let mut template = self.template(ARCHIVER, container, vec![containers::empty_dir("spool"), tmp()]);
+        let mut template = self.template(ARCHIVER, container, spool.into_iter().collect());
         template.spec.get_or_insert_default().termination_grace_period_seconds = Some(ARCHIVER_GRACE_S);
         let selector = LabelSelector { match_labels: Some(self.labels(ARCHIVER)), match_expressions: None };
         let spec = DeploymentSpec {
@@ -178,6 +184,7 @@ impl Builder<'_> {
         let pod = template.spec.get_or_insert_default();
         pod.init_containers = Some(vec![containers::installer(self.settings, &resources)]);
         pod.restart_policy = Some("Never".to_owned());
+        containers::move_to_data_volume(pod, &self.given());
         let spec = JobSpec {
             active_deadline_seconds: Some(timeout_s),
             backoff_limit: Some(RETRIES),
@@ -226,13 +233,18 @@ impl Builder<'_> {
         Volume { name: "data".to_owned(), ephemeral: Some(ephemeral), ..Volume::default() }
     }
 
+    /// Returns the pod spec of the instances' PodTemplate.
+    fn given(&self) -> PodSpec {
+        let stored = self.revisions().last().and_then(|revision| revision.pod_template.as_deref());
+        stored.and_then(|text| serde_json::from_str::<PodTemplateSpec>(text).ok()?.spec).unwrap_or_default()
+    }
+
     /// Builds a pod that may run where the instances run, pulls images as they do, and has their user.
     fn template(&self, component: &str, mut container: Container, mut volumes: Vec<Volume>) -> PodTemplateSpec {
-        let stored = self.revisions().last().and_then(|revision| revision.pod_template.as_deref());
-        let given =
-            stored.and_then(|text| serde_json::from_str::<PodTemplateSpec>(text).ok()?.spec).unwrap_or_default();
+        let given = self.given();
         let port = ContainerPort { container_port: CONTROL_PORT.into(), ..ContainerPort::default() };
-        (container.ports, container.security_context) = (Some(vec![port]), Some(containers::context()));
+        container.ports = Some(vec![port]);
+        container.security_context.get_or_insert_with(containers::context);
         container.termination_message_policy = Some("FallbackToLogsOnError".to_owned());
         container.volume_mounts.get_or_insert_default().push(mount("manager-tls", "/etc/baton/manager-tls", false));
         volumes.push(secret_volume("manager-tls", &secret_name(&self.cluster.name_any())));

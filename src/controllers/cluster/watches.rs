@@ -20,7 +20,7 @@ use crate::k8s::{
 const BACKLOG: usize = 128;
 
 /// Watches one kind in all namespaces of the scope, with one stream and one cache (mirror) per namespace.
-pub(super) struct Watches<K> {
+pub(in crate::controllers) struct Watches<K> {
     /// The events of all streams, each with the index of its mirror.
     events: mpsc::Receiver<(usize, watcher::Result<Event<K>>)>,
     _streams: JoinSet<()>,
@@ -36,7 +36,7 @@ pub(super) struct Watches<K> {
 type Observer<K> = fn(Option<&K>, Option<&K>);
 
 impl<K: Trim> Watches<K> {
-    pub(super) fn new(apis: Vec<Api<K>>) -> Self {
+    pub(in crate::controllers) fn new(apis: Vec<Api<K>>) -> Self {
         let mirrors = apis.iter().map(|_| Mirror::default()).collect();
         let refused = BTreeSet::new();
         let ((sender, events), mut streams) = (mpsc::channel(BACKLOG), JoinSet::new());
@@ -54,12 +54,12 @@ impl<K: Trim> Watches<K> {
     }
 
     /// Calls `observe` for every change after the first list.
-    pub(super) fn observed(self, observe: Observer<K>) -> Self {
+    pub(in crate::controllers) fn observed(self, observe: Observer<K>) -> Self {
         Self { observe, ..self }
     }
 
     /// Waits until the objects may have changed. `kind` is the name for log lines.
-    pub(super) async fn changed(&mut self, kind: &'static str) {
+    pub(in crate::controllers) async fn changed(&mut self, kind: &'static str) {
         let (mut batch, mut changed) = (Vec::new(), false);
         while !changed {
             if self.events.recv_many(&mut batch, BACKLOG).await == 0 {
@@ -95,7 +95,7 @@ impl<K: Trim> Watches<K> {
 
     /// Waits for the first list of every namespace. Skips a namespace whose list fails with a client error, for example
     /// because the CRD is not installed or listing is forbidden. The objects of that namespace then count as absent.
-    pub(super) async fn listed(&mut self, kind: &'static str) {
+    pub(in crate::controllers) async fn listed(&mut self, kind: &'static str) {
         let mut skipped = BTreeSet::new();
         while self.mirrors.iter().enumerate().any(|(index, mirror)| !mirror.complete() && !skipped.contains(&index)) {
             match self.events.recv().await {
@@ -113,7 +113,7 @@ impl<K: Trim> Watches<K> {
         }
     }
 
-    pub(super) fn objects(&self) -> impl Iterator<Item = &K> {
+    pub(in crate::controllers) fn objects(&self) -> impl Iterator<Item = &K> {
         self.mirrors.iter().flat_map(Mirror::objects)
     }
 
@@ -121,7 +121,7 @@ impl<K: Trim> Watches<K> {
     ///
     /// A namespace in which both lists are forbidden is skipped. Deleting a namespace also deletes the operator's
     /// permissions in it, and that must not stop the other namespaces.
-    pub(super) fn complete_with<O>(&self, others: &Watches<O>) -> bool
+    pub(in crate::controllers) fn complete_with<O>(&self, others: &Watches<O>) -> bool
     where
         O: ResourceExt,
     {

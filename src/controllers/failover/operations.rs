@@ -15,6 +15,7 @@ use crate::{
         model::id::ServerAddr,
     },
     engine::ports::JournalError,
+    k8s::restored,
     k8s::{
         conditions,
         deadline::{CallError, call},
@@ -60,7 +61,7 @@ fn operation(object: &MysqlOperation) -> Operation {
     Operation {
         name: object.name_any(),
         uid: object.uid().unwrap_or_default(),
-        wanted: wanted(&object.spec),
+        wanted: restored::refusal(object).map_or_else(|| wanted(&object.spec), Err),
         begun,
         asked_ms: asked_ms.unwrap_or_default(),
         kept: kept.and_then(|kept| Some(Kept { uuid: kept.server_uuid.clone(), gtids: kept.gtids.parse().ok()? })),

@@ -35,6 +35,7 @@ use crate::{
         },
     },
     engine::ports::JournalError,
+    k8s::restored,
     k8s::{
         apply::owned_by,
         conditions,
@@ -140,6 +141,7 @@ fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
     let left_ms = spec.deadline.as_ref().map(|deadline| left_ms(deadline.0));
     let late = matches!(left_ms, Some(None))
         .then(|| ("InTime", "spec.deadline passed before the switchover could start".to_owned()));
+    let restored = restored::refusal(object).map(|reason| ("InTime", reason));
     Request {
         record: object.name_any(),
         uid: object.uid().unwrap_or_default(),
@@ -147,7 +149,7 @@ fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
         server: object.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
         skip_hooks: false,
         gone: Vec::new(),
-        problem: to.as_ref().err().map(|error| ("TargetValid", format!("spec.to: {error}"))).or(late),
+        problem: to.as_ref().err().map(|error| ("TargetValid", format!("spec.to: {error}"))).or(late).or(restored),
         candidate: to.ok().flatten(),
         reason: spec.reason.clone().unwrap_or_default(),
         requested_by: spec.requested_by.clone().unwrap_or_default(),

@@ -3,7 +3,11 @@
 //! The pods always mount the Secret `NAME-server-tls`, into which a user's certificate is copied after it has been
 //! checked. A new CA is trusted before it is used, because the kubelets update mounted Secrets at different times.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs,
+    sync::{Arc, LazyLock},
+};
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use k8s_openapi::api::core::v1::Secret;
@@ -45,6 +49,10 @@ const RENEW_DAYS: i64 = 30;
 const CA_DAYS: i64 = 20 * 365;
 /// Time within which every kubelet has updated a mounted Secret, in seconds.
 const SPREAD_S: i64 = 120;
+
+/// The DNS domain of the Kubernetes cluster.
+static CLUSTER_DOMAIN: LazyLock<String> =
+    LazyLock::new(|| cluster_domain(&fs::read_to_string("/etc/resolv.conf").unwrap_or_default()).to_owned());
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -137,21 +145,29 @@ fn rotate(
     Ok(())
 }
 
+/// Finds the cluster's domain in a pod's `resolv.conf`, whose search path has `svc.DOMAIN`.
+fn cluster_domain(resolv_conf: &str) -> &str {
+    let paths = resolv_conf.lines().filter_map(|line| line.strip_prefix("search")).flat_map(str::split_whitespace);
+    let domains = paths.filter_map(|path| path.trim_end_matches('.').strip_prefix("svc."));
+    domains.min_by_key(|domain| domain.len()).unwrap_or("cluster.local")
+}
+
 /// Returns the names under which clients and the operator reach the servers.
 fn host_names(cluster: &Cluster) -> Vec<String> {
     let (spec, namespace) = (&cluster.object.spec, &cluster.key.namespace);
     let services =
         spec.routing.iter().flat_map(|routing| [&routing.primary_service, &routing.replica_service]).flatten();
+    let cluster_domain = CLUSTER_DOMAIN.as_str();
     let suffixes = [
         String::new(),
         format!(".{namespace}"),
         format!(".{namespace}.svc"),
-        format!(".{namespace}.svc.cluster.local"),
+        format!(".{namespace}.svc.{cluster_domain}"),
     ];
     let of_services = services.flat_map(|service| suffixes.iter().map(move |suffix| format!("{service}{suffix}")));
     let all = cluster.dns_name("*");
     let domain = spec.domain.iter().map(|domain| domain.trim_end_matches('.').to_owned());
-    [format!("{all}.cluster.local"), all].into_iter().chain(of_services).chain(domain).collect()
+    [format!("{all}.{cluster_domain}"), all].into_iter().chain(of_services).chain(domain).collect()
 }
 
 fn params(name: &str, hosts: Vec<String>, days: i64) -> Result<CertificateParams, Error> {
@@ -245,6 +261,15 @@ mod tests {
         }
         assert!(verify(&content, "shop-7.shop-instances.other.svc").is_err());
         assert!((88..=90).contains(&((expiry_s(&content).unwrap() - Timestamp::now().as_second()) / 86_400)));
+    }
+
+    #[test]
+    fn cluster_domain_comes_from_the_search_path() {
+        assert_eq!(
+            cluster_domain("search svc.svc.k8s.example svc.k8s.example k8s.example\nnameserver ::1"),
+            "k8s.example"
+        );
+        assert_eq!(cluster_domain("search example.com"), "cluster.local");
     }
 
     #[test]

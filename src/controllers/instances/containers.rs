@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::core::v1::{
-        Container, EmptyDirVolumeSource, PodSecurityContext, ResourceRequirements, SecurityContext, Volume, VolumeMount,
+        Container, EmptyDirVolumeSource, PodSecurityContext, PodSpec, ResourceRequirements, SecurityContext, Volume,
+        VolumeMount,
     },
     apimachinery::pkg::api::resource::Quantity as KubernetesQuantity,
 };
@@ -49,6 +50,25 @@ pub(crate) fn volumes() -> [Volume; 3] {
 /// Returns the mounts of [`volumes`] in the main container.
 pub(crate) fn mounts() -> [VolumeMount; 3] {
     [mount("baton", PROGRAM_FOLDER, false), mount("run", "/run/baton", true), mount("tmp", "/tmp", true)]
+}
+
+/// Replaces [`volumes`] by directories on the volume `data`, because `kubectl drain` and cluster-autoscaler refuse to
+/// evict a pod with an `emptyDir`. A volume that the user's `template` declares stays.
+pub(crate) fn move_to_data_volume(pod: &mut PodSpec, template: &PodSpec) {
+    let declared = |name: &str| template.volumes.iter().flatten().any(|volume| volume.name == name);
+    for own in mounts().into_iter().filter(|own| !declared(&own.name)) {
+        pod.volumes.get_or_insert_default().retain(|volume| volume.name != own.name);
+        let installer = pod.init_containers.iter_mut().flatten().next();
+        if let Some(installer) = installer.filter(|_| own.mount_path != PROGRAM_FOLDER) {
+            installer.args.get_or_insert_default().push(format!("--clear={}", own.mount_path));
+            installer.volume_mounts.get_or_insert_default().push(own.clone());
+        }
+        let containers = pod.init_containers.iter_mut().flatten().chain(&mut pod.containers);
+        let mounts = containers.flat_map(|container| container.volume_mounts.iter_mut().flatten());
+        for mount in mounts.filter(|mount| mount.name == own.name) {
+            (mount.name, mount.sub_path) = ("data".to_owned(), Some(format!("pod/{}", own.name)));
+        }
+    }
 }
 
 pub(crate) fn pod_context(settings: &InstanceSettings) -> PodSecurityContext {

@@ -134,6 +134,7 @@ impl EngineView {
             errant: self.errant(addr, quarantined),
             replication_error: seen.filter(|_| !primary).and_then(|seen| self.replication_error(seen)),
             stale: seen.is_some_and(|seen| !primary && self.is_stale(seen)),
+            recovered: seen.is_some_and(|seen| self.has_recovered(state, seen, primary)),
             maintenance: policy.maintenance.contains(addr),
             zone: facts.zone,
         })
@@ -180,6 +181,12 @@ impl EngineView {
             primary.not_originated(&seen.total().subtract(&primary.executed)).is_empty()
         };
         seen.settings.super_read_only && state.errant_since.is_some() && self.primary().is_some_and(covered)
+    }
+
+    /// Checks whether a server reports a possible loss of its relay log that no longer matters.
+    fn has_recovered(&self, state: &ServerState, seen: &Observation, primary: bool) -> bool {
+        let whole = if primary { seen.settings.writable() } else { state.forgot.is_none() && self.is_caught_up(seen) };
+        seen.setup.relay_log_in_doubt && whole
     }
 
     fn is_quarantined(&self, addr: &ServerAddr) -> bool {

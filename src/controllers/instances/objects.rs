@@ -21,7 +21,7 @@ use super::spec::Cluster;
 use crate::{
     api::{
         LABEL_CLUSTER,
-        mysql_cluster::instances::{WhenDeleted, names},
+        mysql_cluster::instances::{WhenDeleted, names, status::Membership},
         quantity::Quantity,
     },
     k8s::apply::owned_by,
@@ -35,6 +35,12 @@ pub(super) const NO_DATA: &str = "none";
 pub(super) const ANNOTATION_RETAINED: &str = "mysql.baton.dev/retained";
 /// Annotation on a claim whose StorageClass was named in the spec.
 pub(super) const ANNOTATION_CLASS: &str = "mysql.baton.dev/storage-class";
+/// Annotation on a retained claim: the time after which Baton deletes it.
+pub(super) const ANNOTATION_DELETE_AFTER: &str = "mysql.baton.dev/delete-after";
+/// Annotation on a claim: the size in bytes that Baton has requested. A larger request is a user's.
+pub(super) const ANNOTATION_SIZE: &str = "mysql.baton.dev/size";
+/// Annotation on a claim: the node on which its instance last had a pod.
+pub(super) const ANNOTATION_NODE: &str = "mysql.baton.dev/node";
 const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// Returns the labels of all objects that belong to a cluster's instances.
@@ -69,12 +75,14 @@ pub(super) fn data_owners(cluster: &Cluster, present: &[OwnerReference]) -> Vec<
     others.into_iter().chain((cluster.spec.storage.when_deleted == WhenDeleted::Delete).then_some(ours)).collect()
 }
 
-pub(super) fn claim(cluster: &Cluster, number: u32, bytes: u64) -> PersistentVolumeClaim {
+/// Builds a claim of `bytes`, of which the spec accounts for at most `limit`.
+pub(super) fn claim(cluster: &Cluster, number: u32, bytes: u64, limit: u64) -> PersistentVolumeClaim {
     let (name, class) = (cluster.instance_name(number), cluster.spec.storage.class_name.clone());
     let mut metadata = metadata(cluster, &name);
     metadata.labels.get_or_insert_default().insert(names::LABEL_INSTANCE.to_owned(), name);
     let annotations = metadata.annotations.get_or_insert_default();
     annotations.insert(ANNOTATION_DATA.to_owned(), NO_DATA.to_owned());
+    annotations.insert(ANNOTATION_SIZE.to_owned(), bytes.min(limit).to_string());
     annotations.extend(class.clone().map(|class| (ANNOTATION_CLASS.to_owned(), class)));
     metadata.owner_references = Some(data_owners(cluster, &[]));
     let requests = [("storage".to_owned(), KubernetesQuantity(Quantity::of_bytes(bytes).0))].into();
@@ -104,11 +112,24 @@ pub(super) fn instances_service(cluster: &Cluster) -> Service {
     }
 }
 
-/// Builds the budget that lets one instance be evicted at a time.
+/// Returns the number of pods that must stay ready. One may be evicted at a time. If writes need every instance, none may:
+/// Baton then replaces an instance whose node is drained, provided that it sees the nodes.
+pub(super) fn min_available(cluster: &Cluster) -> i32 {
+    let (count, instances) = (cluster.spec.count as usize, &cluster.status.instances);
+    // A replica is ready as soon as it replicates, but commits rely only on members.
+    let others = instances.iter().filter(|it| matches!(it.membership, Membership::Joining | Membership::Leaving));
+    let available = match cluster.sees_nodes && cluster.needs_every_instance() {
+        true => count.max(instances.len()),
+        false => count.saturating_sub(1) + others.filter(|it| it.address.is_some()).count(),
+    };
+    i32::try_from(available).unwrap_or_default()
+}
+
+/// Builds the budget. A pod that is not ready never holds up a drain.
 pub(super) fn disruption_budget(cluster: &Cluster, selector: Option<LabelSelector>) -> PodDisruptionBudget {
-    let available = i32::try_from(cluster.spec.count.saturating_sub(1)).unwrap_or_default();
     let spec = PodDisruptionBudgetSpec {
-        min_available: Some(IntOrString::Int(available)),
+        min_available: Some(IntOrString::Int(min_available(cluster))),
+        unhealthy_pod_eviction_policy: Some("AlwaysAllow".to_owned()),
         selector,
         ..PodDisruptionBudgetSpec::default()
     };

@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::{
-    api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodTemplate, PodTemplateSpec},
-    apimachinery::pkg::{api::resource::Quantity as KubernetesQuantity, apis::meta::v1::OwnerReference},
-};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodTemplate, PodTemplateSpec};
 use kube::{Api, Client, ResourceExt};
 
-use super::{objects, pod, restore, spec::Cluster};
+use super::{
+    claims::{self, ClaimState},
+    pod, restore,
+    spec::Cluster,
+};
 use crate::{
-    api::{LABEL_CLUSTER, LABEL_ROLE, mysql_cluster::instances::names, quantity::Quantity},
+    api::{LABEL_CLUSTER, LABEL_ROLE, mysql_cluster::instances::names},
     core::{
         instances::{
             cause::{Cause, Problem},
             protocol::CheckResult,
-            state::{self, Check, Data},
+            state::{self, Check},
         },
         model::id::ServerAddr,
     },
@@ -23,11 +25,12 @@ use crate::{
         cache::list_selected,
         conditions::cut,
         deadline::{CallError, call},
+        restored::LABEL_RESTORE,
     },
 };
 
 /// Maximum length of a message that is copied from Kubernetes, in bytes.
-const MESSAGE_MAX: usize = 512;
+pub(super) const MESSAGE_MAX: usize = 512;
 
 /// An object with its UID, which is the precondition for deleting it.
 #[derive(Debug, Clone)]
@@ -37,14 +40,15 @@ pub(super) struct Found<T> {
     pub(super) state: T,
 }
 
-/// The parts of a claim that the controller reads.
-#[derive(Debug, Clone)]
-pub(super) struct ClaimState {
-    pub(super) claim: state::Claim,
-    /// Reason why the claim of a removed instance was kept.
-    pub(super) retained: Option<String>,
-    pub(super) owners: Vec<OwnerReference>,
-    pub(super) version: Option<String>,
+/// The scheduler's and the kubelet's work on a pod.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Scheduling {
+    pub(super) node: Option<String>,
+    /// Whether no container has started yet.
+    pub(super) pending: bool,
+    /// Whether the scheduler waits for a claim that binds without it.
+    pub(super) waits_for_claim: bool,
+    pub(super) created: Option<Timestamp>,
 }
 
 /// The objects of one cluster.
@@ -57,39 +61,76 @@ pub(super) struct Observed {
     pub(super) outdated_restores: Vec<u32>,
     /// The role label of each pod that has one.
     pub(super) roles: BTreeMap<u32, String>,
+    pub(super) scheduling: BTreeMap<u32, Scheduling>,
+    /// Instances whose pods were restored from a backup, and have no owner.
+    pub(super) orphans: Vec<u32>,
+}
+
+/// The parts of a pod that the controller reads.
+enum Listed {
+    Check(Found<Check>),
+    Instance {
+        number: u32,
+        pod: Found<state::Pod>,
+        scheduling: Scheduling,
+        role: Option<String>,
+        outdated: bool,
+        owned: bool,
+    },
+}
+
+fn number(cluster: &Cluster, object: &impl ResourceExt) -> Option<u32> {
+    names::number(&cluster.key.name, &object.name_any()).filter(|_| object.labels().contains_key(names::LABEL_INSTANCE))
+}
+
+fn reduce(cluster: &Cluster, pod: &Pod) -> Option<Listed> {
+    if pod.labels().contains_key(pod::LABEL_CHECK) {
+        return Some(Listed::Check(found(pod, check_state(pod))));
+    }
+    Some(Listed::Instance {
+        number: number(cluster, pod)?,
+        pod: found(pod, pod_state(pod, cluster.port())),
+        scheduling: scheduling(pod),
+        role: pod.labels().get(LABEL_ROLE).cloned(),
+        outdated: pod.annotations().get(restore::ANNOTATION_HASH).is_some_and(|it| restore::is_outdated(cluster, it)),
+        owned: !pod.owner_references().is_empty() || !pod.labels().contains_key(LABEL_RESTORE),
+    })
 }
 
 pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Observed, CallError> {
-    let (name, namespace) = (&cluster.key.name, &cluster.key.namespace);
+    let (namespace, now) = (&cluster.key.namespace, Timestamp::now());
     let (pods, claims) =
         (Api::<Pod>::namespaced(client.clone(), namespace), Api::namespaced(client.clone(), namespace));
-    let selector = format!("{LABEL_CLUSTER}={name}");
-    let number = |object_name: &str, labels: &BTreeMap<String, String>| {
-        names::number(name, object_name).filter(|_| labels.contains_key(names::LABEL_INSTANCE))
-    };
-    let keep_pod = |pod: Pod| {
-        let instance =
-            number(&pod.name_any(), pod.labels()).map(|it| (it, found(&pod, pod_state(&pod, cluster.port()))));
-        let restore = pod.annotations().get(restore::ANNOTATION_HASH).filter(|it| restore::is_outdated(cluster, it));
-        let outdated = restore.and(instance.as_ref()).map(|(number, _)| *number);
-        let role = instance.as_ref().map(|(number, _)| *number).zip(pod.labels().get(LABEL_ROLE).cloned());
-        (instance, pod.labels().contains_key(pod::LABEL_CHECK).then(|| found(&pod, check_state(&pod))), outdated, role)
-    };
-    let keep_claim = |claim: PersistentVolumeClaim| {
-        Some((number(&claim.name_any(), claim.labels())?, found(&claim, claim_state(&claim))))
-    };
+    let selector = format!("{LABEL_CLUSTER}={}", cluster.key.name);
+    let keep_claim =
+        |claim: PersistentVolumeClaim| Some((number(cluster, &claim)?, found(&claim, claims::state(&claim, now))));
     let (pods, claims) = tokio::try_join!(
-        call("list the pods", list_selected(&pods, &selector, keep_pod)),
+        call("list the pods", list_selected(&pods, &selector, |pod| reduce(cluster, &pod))),
         call("list the PersistentVolumeClaims", list_selected(&claims, &selector, keep_claim)),
     )?;
-    let (pods, checks, outdated, roles): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = pods.into_iter().collect();
-    Ok(Observed {
-        pods: pods.into_iter().flatten().collect(),
-        claims: claims.into_iter().flatten().collect(),
-        checks: checks.into_iter().flatten().collect(),
-        outdated_restores: outdated.into_iter().flatten().collect(),
-        roles: roles.into_iter().flatten().collect(),
-    })
+    let mut observed = Observed { claims: claims.into_iter().flatten().collect(), ..Observed::default() };
+    pods.into_iter().flatten().for_each(|pod| observed.add(pod));
+    Ok(observed)
+}
+
+impl Observed {
+    fn add(&mut self, listed: Listed) {
+        match listed {
+            Listed::Check(check) => self.checks.push(check),
+            Listed::Instance { number, mut pod, scheduling, role, outdated, owned } => {
+                // A pod that keeps its file system from being expanded is replaced like one of an earlier revision.
+                let awaits_mount = self.claims.get(&number).and_then(|claim| claim.state.awaits_mount);
+                if awaits_mount.is_some() && scheduling.created < awaits_mount {
+                    pod.state.hash.clear();
+                }
+                self.pods.insert(number, pod);
+                self.scheduling.insert(number, scheduling);
+                self.roles.extend(role.map(|role| (number, role)));
+                self.outdated_restores.extend(outdated.then_some(number));
+                self.orphans.extend((!owned).then_some(number));
+            }
+        }
+    }
 }
 
 /// Reads the PodTemplate. The inner error means that it does not exist.
@@ -107,34 +148,27 @@ fn found<T>(object: &impl ResourceExt, state: T) -> Found<T> {
     Found { name: object.name_any(), uid: object.uid().unwrap_or_default(), state }
 }
 
-fn claim_state(claim: &PersistentVolumeClaim) -> ClaimState {
-    let (spec, status) = (claim.spec.clone().unwrap_or_default(), claim.status.clone().unwrap_or_default());
-    let bytes = |all: Option<BTreeMap<String, KubernetesQuantity>>| Quantity(all?.remove("storage")?.0).amount();
-    let annotation = |name: &str| claim.annotations().get(name).map(|text| cut(text, MESSAGE_MAX));
-    let data = match annotation(objects::ANNOTATION_DATA) {
-        Some(objects::NO_DATA) => Data::Empty,
-        text => text.and_then(|text| text.parse().ok()).map_or(Data::Unknown, Data::Of),
-    };
-    ClaimState {
-        claim: state::Claim {
-            data,
-            bound: status.phase.as_deref() == Some("Bound"),
-            deleting: claim.metadata.deletion_timestamp.is_some(),
-            requested: bytes(spec.resources.and_then(|resources| resources.requests)).unwrap_or_default(),
-            capacity: bytes(status.capacity).unwrap_or_default(),
-            class: spec.storage_class_name,
-            default_class: annotation(objects::ANNOTATION_CLASS).is_none(),
-            expandable: true,
-        },
-        retained: annotation(objects::ANNOTATION_RETAINED).map(str::to_owned),
-        owners: claim.owner_references().to_vec(),
-        version: claim.resource_version(),
+fn scheduling(pod: &Pod) -> Scheduling {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    Scheduling {
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        pending: phase == Some("Pending") && pod.metadata.deletion_timestamp.is_none(),
+        waits_for_claim: pod_problem(pod).is_some_and(|problem| problem.message.contains("unbound immediate")),
+        created: pod.creation_timestamp().map(|time| time.0),
     }
+}
+
+/// Checks whether the program has disappeared from the volume. Only a new pod installs it again.
+fn lacks_program(container: &ContainerStatus) -> bool {
+    let ends = [&container.state, &container.last_state].into_iter().flatten().filter_map(|it| it.terminated.as_ref());
+    let mut messages = ends.filter_map(|end| end.message.as_ref());
+    messages.any(|message| message.contains("exec: \"/baton/") && message.contains("no such file"))
 }
 
 fn pod_state(pod: &Pod, port: u16) -> state::Pod {
     let status = pod.status.as_ref();
-    let ended = matches!(status.and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"));
+    let ended = matches!(status.and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"))
+        || containers(pod).any(lacks_program);
     state::Pod {
         hash: pod.annotations().get(pod::ANNOTATION_POD_HASH).map(|hash| cut(hash, 64).to_owned()).unwrap_or_default(),
         deleting: pod.metadata.deletion_timestamp.is_some(),

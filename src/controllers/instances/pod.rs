@@ -80,6 +80,7 @@ impl<'a> PodBuilder<'a> {
                 secret_volume("manager-tls", &names::manager_secret(cluster)),
             ],
         );
+        containers::move_to_data_volume(&mut spec, &self.template_spec().cloned().unwrap_or_default());
         restore::prepare_pod(self.cluster, &name, &mut metadata, &mut spec);
         spec.hostname = Some(name);
         spec.subdomain = Some(names::instances_service(cluster));
@@ -275,6 +276,21 @@ mod tests {
         assert_eq!(mounts, [json!({ "name": "fast", "mountPath": "/tmp" })]);
         let data = json!({ "name": "data", "persistentVolumeClaim": { "claimName": "shop-2" } });
         assert_eq!(matching(&pod["spec"]["volumes"], "name", "data"), [data]);
+    }
+
+    #[test]
+    fn instance_has_no_empty_dir_unless_the_template_declares_one() {
+        let empty_dirs = |pod: &Value| {
+            let volumes = pod["spec"]["volumes"].as_array().unwrap().iter();
+            Vec::from_iter(volumes.filter(|it| it["emptyDir"].is_object()).map(|it| it["name"].clone()))
+        };
+        let [pod, _] = pods(None);
+        assert_eq!(empty_dirs(&pod), [Value::Null; 0]);
+        let args = json!(["instance", "install", "/baton", "--clear=/run/baton", "--clear=/tmp"]);
+        assert_eq!(pod["spec"]["initContainers"][0]["args"], args);
+        let volumes = [json!({ "name": "run", "emptyDir": {} })];
+        let [pod, _] = pods(Some(json!({ "spec": { "containers": [], "volumes": volumes } })));
+        assert_eq!(empty_dirs(&pod), ["run"]);
     }
 
     #[test]

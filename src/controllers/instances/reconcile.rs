@@ -4,14 +4,17 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 use kube::{Api, core::ObjectMeta};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
 use super::{
     InstanceSettings,
     accounts::Generated,
     admission,
     engine_view::{EngineView, Marks},
-    observe,
+    healing::Healing,
+    nodes::Listed,
+    observe::{self, Observed},
+    placement::Spreading,
     pod::PodBuilder,
     repairs::{self, Repairs},
     restore, role_labels,
@@ -31,7 +34,8 @@ use crate::{
     core::{
         instances::{
             cause::{Cause, Problem},
-            plan::{Plan, plan},
+            nodes::Nodes,
+            plan::{Plan, plan_on},
             protocol::Phase,
             state::State,
         },
@@ -44,7 +48,9 @@ use crate::{
     telemetry::event::{
         Event,
         backups::RestoreWarning,
-        instances::{InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, SpecWarning},
+        instances::{
+            InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, NodeLossPredicted, SpecWarning,
+        },
     },
 };
 
@@ -79,6 +85,10 @@ pub(super) struct InstanceController {
     purged_at: Instant,
     renewed_at: Instant,
     repairs: Repairs,
+    /// `None` if the operator may not read nodes.
+    nodes: Option<watch::Receiver<Listed>>,
+    spreading: Spreading,
+    healing: Healing,
     /// The API server's refusal to label the pods, which blocks nothing.
     label_refusal: Option<String>,
     /// The warnings about the spec that this process has emitted and that still apply.
@@ -92,7 +102,12 @@ impl Drop for InstanceController {
 }
 
 impl InstanceController {
-    pub(super) fn new(shared: Shared, settings: Option<InstanceSettings>, key: ClusterKey) -> Self {
+    pub(super) fn new(
+        shared: Shared,
+        settings: Option<InstanceSettings>,
+        nodes: Option<watch::Receiver<Listed>>,
+        key: ClusterKey,
+    ) -> Self {
         let (marks, fixed_size, failure, failing_since, disturbed_since) = Default::default();
         Self {
             shared,
@@ -107,6 +122,9 @@ impl InstanceController {
             purged_at: Instant::now(),
             renewed_at: Instant::now(),
             repairs: Repairs::default(),
+            nodes,
+            spreading: Spreading::default(),
+            healing: Healing::default(),
             label_refusal: None,
             warnings: Vec::new(),
         }
@@ -145,6 +163,7 @@ impl InstanceController {
             return self.forget(object).await.map(|()| IDLE);
         }
         let Some(mut cluster) = Cluster::new(object, &spec) else { return Ok(IDLE) };
+        cluster.sees_nodes = self.nodes.is_some();
         self.warn(&cluster);
         let prepared = match self.settings.clone() {
             Some(settings) => self.support(&cluster).await.map(|support| (settings, support)),
@@ -212,16 +231,24 @@ impl InstanceController {
             now,
         }
         .state();
-        let plan = self.plan(&cluster, &state, support);
         if self.holds_back(view) {
             return Ok(BUSY);
         }
+        let (nodes, plan) = self.plan(&cluster, &observed, &state, support);
         let target = target.as_ref().ok();
         cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(&cluster, &state)).collect();
-        let status =
-            Rendering { cluster: &cluster, observed: &observed, state: &state, plan: &plan, target, now }.status();
+        let status = Rendering {
+            cluster: &cluster,
+            observed: &observed,
+            state: &state,
+            nodes: &nodes,
+            plan: &plan,
+            target,
+            now,
+        }
+        .status();
         self.write_status(&mut cluster, status).await?;
-        self.measure(&cluster, &state, support);
+        self.measure(&cluster, &observed, &state, support);
 
         let mut accounts = support.accounts.clone();
         let (cluster, managers) = (&cluster, &support.managers);
@@ -231,8 +258,8 @@ impl InstanceController {
             cluster,
             observed: &observed,
             state: &state,
+            nodes: &nodes,
             resources: &resources,
-
             target,
             managers,
             accounts: support.accounts.as_ref(),
@@ -266,8 +293,11 @@ impl InstanceController {
     }
 
     /// Returns the planner's plan, with the problems and the progress that the planner does not know.
-    fn plan(&self, cluster: &Cluster, state: &State, support: &Support) -> Plan {
-        let mut plan = plan(state);
+    fn plan(&mut self, cluster: &Cluster, observed: &Observed, state: &State, support: &Support) -> (Nodes, Plan) {
+        let listed = self.nodes.as_ref().map(|nodes| Listed::clone(&nodes.borrow())).unwrap_or_default();
+        let nodes = self.spreading.nodes(&listed, cluster, observed, state);
+        let mut plan = plan_on(state, &nodes);
+        self.spreading.note(&plan);
         plan.steps.retain(|step| state.spec.stopped || support.allows(step));
         let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());
         plan.problem = first.or(plan.problem);
@@ -276,7 +306,7 @@ impl InstanceController {
         if accounts.is_some_and(|(accounts, (_, report))| !accounts.is_settled(report)) {
             plan.progress.get_or_insert_with(|| "rotating passwords".to_owned());
         }
-        plan
+        (nodes, plan)
     }
 
     /// Executes all steps, so that one failure does not hold up the other instances, and returns the first failure.
@@ -304,6 +334,9 @@ impl InstanceController {
         let labeled = role_labels::update(executor).await;
         self.label_refusal = labeled.err().filter(CallError::is_forbidden).map(|error| error.to_string());
         self.repairs.publish(executor);
+        if let Err(error) = Box::pin(self.healing.advance(executor)).await {
+            tracing::debug!(cluster = %self.key, %error, "failed to end the failover cooldown");
+        }
         if self.renewed_at.elapsed() >= RENEWAL {
             self.renewed_at = Instant::now();
             if let Err(error) = Box::pin(restore::renew(executor)).await {
@@ -375,11 +408,13 @@ impl InstanceController {
     async fn forget(&self, object: MysqlCluster) -> Result<(), Failure> {
         let Some(mut status) = object.status.filter(|status| status.rollout.is_some()) else { return Ok(()) };
         (status.instances, status.rollout) = (Vec::new(), None);
-        status.conditions.retain(|condition| condition.type_ != names::UP_TO_DATE);
+        status.conditions.retain(|condition| {
+            condition.type_ != names::UP_TO_DATE && !status::EXPOSURE.contains(&condition.type_.as_str())
+        });
         self.replace_status(&object.metadata, &status).await
     }
 
-    fn measure(&self, cluster: &Cluster, state: &State, support: &Support) {
+    fn measure(&self, cluster: &Cluster, observed: &Observed, state: &State, support: &Support) {
         let sample = |instance: &crate::core::instances::state::Instance| {
             let report = instance.report.as_ref();
             let clone = report.filter(|report| report.phase == Phase::Cloning).and_then(|report| report.clone.as_ref());
@@ -389,6 +424,9 @@ impl InstanceController {
                 clone_percent: clone.map(|it| it.percent),
             }
         };
+        let claims = observed.claims.values().map(|claim| &claim.state);
+        let kept = claims.filter(|it| it.retained.is_some() && it.delete_after.is_none() && !it.claim.deleting);
+        NodeLossPredicted { cluster: &self.key, conditions: &cluster.status.conditions }.emit(&self.shared.metrics);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         InstancesObserved {
             cluster: &self.key,
@@ -397,7 +435,7 @@ impl InstanceController {
             updated: cluster.rollout.updated,
             stopped: cluster.spec.stopped,
             problem: cluster.rollout.problem.as_ref().map(|problem| problem.reason.as_str()),
-            retained_claims: count(state.retained),
+            retained_claims: count(kept.count()),
             certificate_expiry_s: support.certificate_expiry_s,
             instances: &state.instances.iter().map(sample).collect::<Vec<_>>(),
         }

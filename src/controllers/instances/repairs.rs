@@ -86,6 +86,7 @@ fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>)
         may_write: writable == Some(instance.number) && !recovering,
         has_primary: writable.is_some() || state.is_writable(),
         is_donor: donors.any(|donor| Some(donor) == address.as_ref()),
+        recovered: instance.server.as_ref().is_some_and(|server| server.recovered),
     }
 }
 

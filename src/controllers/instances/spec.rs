@@ -56,6 +56,8 @@ pub(super) struct Cluster {
     pub(super) has_credentials: bool,
     /// Warnings about the running instances, for the status.
     pub(super) risks: Vec<String>,
+    /// Whether the operator may read nodes.
+    pub(super) sees_nodes: bool,
 }
 
 impl Cluster {
@@ -69,6 +71,7 @@ impl Cluster {
             additions: InstanceAdditions::deserialize(&spec["instances"]).ok()?,
             restore: restore::Wanted::of(&object, spec, &status),
             risks: Vec::new(),
+            sees_nodes: false,
             uid: object.uid().unwrap_or_default(),
             spec: object.spec.instances.clone()?,
             rollout: status.rollout.clone().unwrap_or_default(),
@@ -104,6 +107,11 @@ impl Cluster {
     fn acks(&self) -> u32 {
         let durability = &self.object.spec.durability;
         if durability.mode == DurabilityMode::SemiSync { durability.acks.unwrap_or(1) } else { 0 }
+    }
+
+    /// Checks whether the eviction of any one instance would stop writes.
+    pub(super) fn needs_every_instance(&self) -> bool {
+        self.object.spec.has_only_instances() && self.spec.count <= self.acks() + 1
     }
 
     /// Returns the revision that the spec describes.

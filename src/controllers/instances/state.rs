@@ -40,7 +40,17 @@ pub(super) async fn reports(managers: &Managers, observed: &Observed) -> BTreeMa
             report.inspect_err(|error| tracing::debug!(pod, error, "the instance manager did not respond")).ok()?,
         ))
     });
-    join_all(requests).await.into_iter().flatten().collect()
+    let mut reports: BTreeMap<_, _> = join_all(requests).await.into_iter().flatten().collect();
+    for clone in reports.values_mut().filter_map(|report| report.clone.as_mut()) {
+        clone.donor = address_of(&clone.donor, observed).unwrap_or_else(|| clone.donor.clone());
+    }
+    reports
+}
+
+/// Returns the address of the instance that has this DNS name. A donor with an IPv6 address is requested by name.
+fn address_of(donor: &str, observed: &Observed) -> Option<String> {
+    let (name, _) = donor.split_once('.')?;
+    Some(observed.pods.values().find(|pod| pod.name == name)?.state.address.as_ref()?.to_string())
 }
 
 /// The inputs of the planner's state.
@@ -109,8 +119,10 @@ impl Sources<'_> {
                 view.server(self.cluster.server_id(number), address, &self.cluster.status.quarantined)
             };
             let claim = self.observed.claims.get(&number);
-            let claim =
-                claim.map(|it| Claim { expandable: !self.fixed_size.contains(&it.uid), ..it.state.claim.clone() });
+            let claim = claim.map(|it| Claim {
+                expandable: it.state.claim.expandable && !self.fixed_size.contains(&it.uid),
+                ..it.state.claim.clone()
+            });
             let (server, report) = (self.view.and_then(server), self.reports.get(&number).cloned());
             Instance { number, record, last_fault, claim, pod, report, server }
         };

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
-use super::{members, observe::Observed, restore, spec::Cluster, warnings};
+use super::{members, observe::Observed, placement, restore, spec::Cluster, warnings};
 use crate::{
     api::{
         LABEL_CLUSTER, MysqlClusterStatus,
@@ -16,6 +16,7 @@ use crate::{
     },
     core::instances::{
         cause::{Cause, Problem},
+        nodes::Nodes,
         plan::Plan,
         protocol::Phase,
         state::{Instance, Membership, Record, State},
@@ -27,6 +28,8 @@ use crate::{
 const MESSAGE_MAX: usize = 1024;
 /// Maximum number of warnings about the running instances in a message.
 const RISKS_MAX: usize = 4;
+/// The conditions that exist only while Baton runs all servers and can observe them.
+pub(super) const EXPOSURE: [&str; 2] = [names::SURVIVES_NODE_LOSS, names::SURVIVES_ZONE_LOSS];
 
 /// Returns the record of an instance, and its last fault with the age of that fault in milliseconds.
 pub(super) fn record(stored: &InstanceStatus, now: Timestamp) -> (Record, Option<(Cause, u64)>) {
@@ -49,6 +52,7 @@ pub(super) struct Rendering<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) observed: &'a Observed,
     pub(super) state: &'a State,
+    pub(super) nodes: &'a Nodes,
     pub(super) plan: &'a Plan,
     pub(super) target: Option<&'a RevisionStatus>,
     pub(super) now: Timestamp,
@@ -60,7 +64,12 @@ impl Rendering<'_> {
             self.plan.records.iter().map(|(number, record)| self.instance(*number, record)).collect();
         let (cluster, plan) = (self.cluster, self.plan);
         let retained = self.observed.claims.values().filter(|claim| !claim.state.claim.deleting).filter_map(|claim| {
-            Some(RetainedClaim { name: claim.name.clone(), reason: claim.state.retained.clone()? })
+            let until = claim
+                .state
+                .delete_after
+                .map(|at| format!("; it has no confirmed commit of its own, and is deleted by {at}"));
+            let reason = claim.state.retained.clone()? + &until.unwrap_or_default();
+            Some(RetainedClaim { name: claim.name.clone(), reason })
         });
         let ready = self.state.instances.iter().filter(|instance| instance.works()).count();
         let rollout = RolloutStatus {
@@ -79,9 +88,10 @@ impl Rendering<'_> {
             revisions: self.revisions(&instances),
             retained_claims: retained.collect(),
         };
+        let exposure = placement::conditions(self.state, self.nodes);
         MysqlClusterStatus {
             restore: restore::status(cluster, self.state),
-            ..with_rollout(cluster, instances, rollout, self.now)
+            ..with_rollout(cluster, instances, rollout, exposure, self.now)
         }
     }
 
@@ -155,13 +165,14 @@ pub(super) fn blocked(cluster: &Cluster, found: &Problem, now: Timestamp) -> Mys
         problem: Some(problem(found, cluster.rollout.problem.as_ref(), now)),
         ..cluster.rollout.clone()
     };
-    with_rollout(cluster, cluster.status.instances.clone(), rollout, now)
+    with_rollout(cluster, cluster.status.instances.clone(), rollout, Vec::new(), now)
 }
 
 fn with_rollout(
     cluster: &Cluster,
     instances: Vec<InstanceStatus>,
     rollout: RolloutStatus,
+    exposure: Vec<DesiredCondition>,
     now: Timestamp,
 ) -> MysqlClusterStatus {
     let (truth, reason, message) = match (&rollout.problem, rollout.progress.as_deref()) {
@@ -177,10 +188,11 @@ fn with_rollout(
         .chain(cluster.risks.iter().take(RISKS_MAX).cloned())
         .map(|warning| format!("; warning: {warning}"));
     let message: String = std::iter::once(message.to_owned()).chain(warnings).collect();
-    let wanted = [DesiredCondition::new(names::UP_TO_DATE, truth, reason, &message)];
-    let mut conditions =
-        conditions::render(&cluster.status.conditions, &wanted, cluster.object.metadata.generation, now);
+    let mut before = cluster.status.conditions.clone();
+    before.retain(|condition| !exposure.is_empty() || !EXPOSURE.contains(&condition.type_.as_str()));
+    let wanted = [vec![DesiredCondition::new(names::UP_TO_DATE, truth, reason, &message)], exposure].concat();
+    let mut conditions = conditions::render(&before, &wanted, cluster.object.metadata.generation, now);
     // The status writer puts the conditions that it does not own last.
-    conditions.rotate_left(1);
+    conditions.rotate_left(wanted.len());
     MysqlClusterStatus { instances, rollout: Some(rollout), conditions, ..cluster.status.clone() }
 }

@@ -1,7 +1,11 @@
 //! Executes the steps of a plan.
 
-use std::{collections::BTreeSet, fmt::Debug};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+};
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api, Resource,
@@ -16,9 +20,11 @@ use super::{
     accounts::Generated,
     admission, init_sql,
     manager::Managers,
+    nodes::LABEL_ARCHITECTURE,
     objects,
     observe::{Found, Observed},
     pod::PodBuilder,
+    retained,
     spec::Cluster,
     switchover,
 };
@@ -28,13 +34,17 @@ use crate::{
     core::{
         instances::{
             cause::{Cause, Problem},
+            nodes::Nodes,
             plan::{Step, size_for_new_claim},
             protocol::{self, Accounts, CloneRequest, Initialize, Report},
             state::{Instance, State},
         },
         model::id::ServerAddr,
     },
-    k8s::deadline::{CallError, call},
+    k8s::{
+        apply::owned_by,
+        deadline::{CallError, call},
+    },
     telemetry::event::{Event, instances::InstanceStep},
 };
 
@@ -69,8 +79,8 @@ pub(super) struct Executor<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) observed: &'a Observed,
     pub(super) state: &'a State,
+    pub(super) nodes: &'a Nodes,
     pub(super) resources: &'a ClusterResources,
-
     pub(super) target: Option<&'a RevisionStatus>,
     pub(super) managers: &'a Managers,
     pub(super) accounts: Option<&'a Generated>,
@@ -86,22 +96,19 @@ impl Executor<'_> {
                 self.create("create the pod that checks the image", &self.builder(self.target)?.check()).await?
             }
             Step::CreateClaim(number) => {
-                let claim = objects::claim(self.cluster, *number, size_for_new_claim(self.state));
+                let claim =
+                    objects::claim(self.cluster, *number, size_for_new_claim(self.state), self.state.spec.grow_to);
                 self.create("create a PersistentVolumeClaim", &claim).await?;
             }
             Step::MarkData(number, version) => {
                 self.patch_claim(*number, annotate(objects::ANNOTATION_DATA, version.to_string())).await?
             }
-            Step::RetainClaim(number, reason) => {
-                self.patch_claim(*number, annotate(objects::ANNOTATION_RETAINED, reason.clone())).await?
-            }
+            Step::RetainClaim(number, reason) => self.retain(*number, reason).await?,
             Step::Expand(number, bytes) => return self.expand(step, *number, *bytes, fixed_size).await,
             Step::DeleteClaim(number) => {
                 self.delete::<PersistentVolumeClaim, _>(self.observed.claims.get(number)).await?
             }
-            Step::CreatePod(number) => {
-                self.create("create a pod", &self.builder(self.revision(*number))?.instance(*number)).await?
-            }
+            Step::CreatePod(number) => self.create_pod(*number).await?,
             Step::DeletePod(number, _) => self.delete_pod(*number).await?,
             Step::Bootstrap(number) => self.bootstrap(*number).await?,
             Step::Clone(number, donor) => self.send(*number, protocol::CLONE, &self.clone_request(donor)?).await?,
@@ -121,7 +128,7 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Deletes the pods that are no longer needed, and makes the claims' owners match `whenDeleted`.
+    /// Deletes the pods and the retained claims that are no longer needed, and updates the metadata of the others.
     pub(super) async fn clean_up(&self) -> Result<(), Failure> {
         let pending = self.target.filter(|target| self.cluster.rollout.revision.as_ref() != Some(&target.name));
         let pending = pending.map(|target| super::pod::check_name(self.cluster, target));
@@ -134,14 +141,70 @@ impl Executor<'_> {
         for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| unwanted(number) && !pod.state.deleting) {
             self.delete::<Pod, _>(Some(pod)).await?;
         }
-        for (number, claim) in &self.observed.claims {
-            let owners = objects::data_owners(self.cluster, &claim.state.owners);
-            if owners != claim.state.owners {
-                let metadata = json!({ "ownerReferences": owners, "resourceVersion": claim.state.version });
+        let problem = self.cluster.rollout.problem.as_ref();
+        let no_quota =
+            problem.is_some_and(|it| it.reason == Cause::QuotaExceeded.to_string() && it.message.contains("Claim"));
+        for number in retained::expired(self.observed, no_quota, Timestamp::now()) {
+            if self.state.is_writable() || no_quota {
+                self.delete::<PersistentVolumeClaim, _>(self.observed.claims.get(&number)).await?;
+                self.announce(&Step::DeleteClaim(number));
+            }
+        }
+        self.adopt_pods().await?;
+        self.update_claims().await
+    }
+
+    /// Makes the cluster the owner of its restored pods. A backup tool may still be filling their volumes.
+    async fn adopt_pods(&self) -> Result<(), CallError> {
+        let (api, params) = (self.api::<Pod>(), PatchParams::default());
+        for pod in self.observed.orphans.iter().filter_map(|number| self.observed.pods.get(number)) {
+            let owners = [owned_by(&self.cluster.key, &self.cluster.uid)];
+            let patch = Patch::Merge(json!({ "metadata": { "uid": pod.uid, "ownerReferences": owners } }));
+            Box::pin(call("adopt a pod", api.patch_metadata(&pod.name, &params, &patch))).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the claims' owners match `whenDeleted`, and records their nodes and sizes.
+    async fn update_claims(&self) -> Result<(), Failure> {
+        for (number, Found { state: claim, .. }) in
+            self.observed.claims.iter().filter(|(_, it)| !it.state.claim.deleting)
+        {
+            let owners = objects::data_owners(self.cluster, &claim.owners);
+            let node = self.observed.scheduling.get(number).and_then(|pod| pod.node.clone());
+            let node = node.filter(|node| claim.claim.bound && claim.last_node.as_ref() != Some(node));
+            let size = (!claim.has_size).then(|| claim.request.to_string());
+            let annotations = [(objects::ANNOTATION_NODE, node), (objects::ANNOTATION_SIZE, size)];
+            let annotations = BTreeMap::from_iter(annotations.into_iter().filter(|(_, value)| value.is_some()));
+            if owners != claim.owners || !annotations.is_empty() {
+                let metadata =
+                    json!({ "ownerReferences": owners, "annotations": annotations, "resourceVersion": claim.version });
                 self.patch_claim(*number, json!({ "metadata": metadata })).await?;
             }
         }
         Ok(())
+    }
+
+    async fn retain(&self, number: u32, reason: &str) -> Result<(), CallError> {
+        let records = &self.resources.objects.records;
+        let expiry = self
+            .instance(number)
+            .and_then(|it| retained::expiry(self.cluster, self.state, it, records, Timestamp::now()));
+        let annotations = json!({
+            objects::ANNOTATION_RETAINED: reason,
+            objects::ANNOTATION_DELETE_AFTER: expiry.map(|time| format!("{time:.0}")),
+        });
+        self.patch_claim(number, json!({ "metadata": { "annotations": annotations } })).await
+    }
+
+    /// Creates a pod on a node with the architecture of the other instances, because MySQL clones only within one.
+    async fn create_pod(&self, number: u32) -> Result<(), Failure> {
+        let mut pod = self.builder(self.revision(number))?.instance(number);
+        if let Some(architecture) = self.nodes.architecture(&self.state.instances) {
+            let selector = pod.spec.get_or_insert_default().node_selector.get_or_insert_default();
+            selector.entry(LABEL_ARCHITECTURE.to_owned()).or_insert_with(|| architecture.to_owned());
+        }
+        Ok(self.create("create a pod", &pod).await?)
     }
 
     /// Deletes a pod. If its server works and is to run again, the API server must first admit the next pod.
@@ -245,7 +308,12 @@ impl Executor<'_> {
         bytes: u64,
         fixed_size: &mut BTreeSet<String>,
     ) -> Result<(), Failure> {
-        let patch = json!({ "spec": { "resources": { "requests": { "storage": Quantity::of_bytes(bytes) } } } });
+        // A user may have requested more, and a request cannot shrink.
+        let request = self.observed.claims.get(&number).map_or(0, |claim| claim.state.request).max(bytes);
+        let patch = json!({
+            "metadata": { "annotations": { objects::ANNOTATION_SIZE: bytes.to_string() } },
+            "spec": { "resources": { "requests": { "storage": Quantity::of_bytes(request) } } },
+        });
         match self.patch_claim(number, patch).await {
             Ok(()) => self.announce(step),
             // The operator may not read StorageClasses, so this refusal is how it learns that the class cannot expand.

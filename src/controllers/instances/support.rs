@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::{accounts::Generated, certificates, manager::Managers, members, objects, spec::Cluster, steps::Failure};
 use crate::{
     api::mysql_cluster::instances::names,
+    controllers::routing::services::leftover,
     core::instances::{
         cause::{Cause, Problem},
         plan::Step,
@@ -50,6 +51,10 @@ impl Support {
     }
 
     pub(super) async fn ensure(client: &Client, cluster: &Cluster) -> Result<Self, Failure> {
+        if cluster.status.primary.is_none() {
+            // A restored slice routes clients to the original servers, and no engine runs yet that would correct it.
+            Box::pin(leftover::remove_restored(client, &cluster.key)).await?;
+        }
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &cluster.key.namespace);
         let (managers, mut problem) = (Box::pin(certificates::managers(&secrets, cluster)).await?, None);
         let certificate = noting(Box::pin(certificates::servers(&secrets, cluster)).await, &mut problem)?;
@@ -75,7 +80,7 @@ impl Support {
 fn inputs(cluster: &Cluster) -> Value {
     let requests =
         [names::ANNOTATION_ROTATE_PASSWORDS, names::ANNOTATION_RENEW_CERTIFICATE].map(|name| cluster.annotation(name));
-    json!([cluster.object.metadata.generation, requests])
+    json!([cluster.object.metadata.generation, requests, objects::min_available(cluster)])
 }
 
 /// Stores a lasting failure in `problem`, unless that is already set.

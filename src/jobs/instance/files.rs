@@ -72,6 +72,16 @@ impl Volume<'_> {
         self.0.join("reset-replica")
     }
 
+    /// Returns the file that exists while the volume may have unflushed writes.
+    pub(super) fn unflushed_marker(self) -> PathBuf {
+        self.0.join("unflushed")
+    }
+
+    /// Returns the file that exists from a power loss until the server has caught up.
+    pub(super) fn doubt_marker(self) -> PathBuf {
+        self.0.join("relay-log-in-doubt")
+    }
+
     /// Checks whether a data directory exists. If that cannot be determined it counts as existing, so that an unreadable
     /// volume is never initialized.
     pub(super) fn has_data(self) -> bool {

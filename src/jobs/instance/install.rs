@@ -2,8 +2,9 @@
 
 use std::{
     env,
-    fs::{self, Permissions},
-    io,
+    fs::{self, File, Permissions},
+    hash::{DefaultHasher, Hasher},
+    io::{self, BufRead, BufReader},
     os::unix::fs::PermissionsExt,
     path::Path,
     process::Command,
@@ -37,10 +38,35 @@ pub(crate) fn install(folder: &Path) -> io::Result<()> {
     copy(&program, &folder.join("baton"))
 }
 
-/// Copies under a temporary name first, so that the target may be in use.
+/// Deletes everything in `folder`, which an earlier pod has used.
+///
+/// # Errors
+/// The folder cannot be listed, or an entry cannot be deleted.
+pub(crate) fn clear(folder: &Path) -> io::Result<()> {
+    fs::read_dir(folder).map_err(failed("list", folder))?.try_for_each(|entry| files::remove(&entry?.path()))
+}
+
+fn hash(path: &Path) -> io::Result<u64> {
+    let (mut file, mut hasher) = (BufReader::new(File::open(path)?), DefaultHasher::new());
+    loop {
+        let length = file.fill_buf().inspect(|bytes| hasher.write(bytes))?.len();
+        if length == 0 {
+            return Ok(hasher.finish());
+        }
+        file.consume(length);
+    }
+}
+
+/// Copies under a temporary name first, so that the target may be in use. The volume may be full, so an equal file is
+/// kept, and another one is deleted first.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let partial = to.with_file_name(".partial");
     let copy = || {
+        let runs = fs::metadata(to).is_ok_and(|it| it.permissions().mode() & 0o100 != 0);
+        if runs && hash(to).ok() == Some(hash(from)?) {
+            return Ok(());
+        }
+        files::remove(to)?;
         fs::copy(from, &partial)?;
         fs::set_permissions(&partial, Permissions::from_mode(0o755))?;
         fs::rename(&partial, to)

@@ -73,6 +73,8 @@ pub(super) struct State {
     pub(super) logs_copied: [u64; 2],
     /// Statements that the next start runs without the binary log.
     pub(super) local_repair: String,
+    /// Whether this process has marked the volume as being written. An earlier mark must stay until it has been read.
+    pub(super) marked: bool,
     /// The account that the manager uses while its own is damaged.
     substitute: Option<Login>,
     /// The repository of the running restore.
@@ -101,6 +103,7 @@ impl Manager {
             warnings: BTreeMap::new(),
             logs_copied: [0; 2],
             local_repair: String::new(),
+            marked: false,
             substitute: None,
             repository: None,
             waiting: None,

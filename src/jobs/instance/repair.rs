@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::{
     manager::Manager,
+    power,
     sql::{Sql, SqlError},
     status::Role,
 };
@@ -63,6 +64,9 @@ pub(super) fn start(manager: Arc<Manager>, request: Repair) {
 
 async fn round(manager: &Manager, history: &mut History, request: &Repair) -> Result<(), SqlError> {
     let Some(mut sql) = accounts::log_in(manager, &mut history.accounts, request).await? else { return Ok(()) };
+    if request.recovered {
+        power::clear(manager).await?;
+    }
     let role = Role::read(manager).await?;
     if role.read_only {
         (history.blocked_since, history.next_scan) = (None, None);

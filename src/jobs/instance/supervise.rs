@@ -8,7 +8,7 @@ use super::{
     accounts, certificates,
     files::{self, Volume},
     manager::Manager,
-    options, paths,
+    options, paths, power,
     process::{self, Mysqld},
     query_logs,
     sql::SqlError,
@@ -86,8 +86,11 @@ async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
         (state.report.inherited, state.report.restart_required) = (inherited, Vec::new());
         state.path_problem = path_problem;
     });
-    Mysqld::spawn(settings.image.command(options::SERVER_FILE, &options::server(settings, &live))?)
-        .map_err(files::problem)
+    let root = settings.volume.clone();
+    let in_doubt = files::blocking(move || power::begin(Volume(&root))).await.map_err(files::problem)?;
+    manager.update(|state| state.marked = true);
+    let file = options::server(settings, &power::options(&live, in_doubt));
+    Mysqld::spawn(settings.image.command(options::SERVER_FILE, &file)?).map_err(files::problem)
 }
 
 /// Creates the directories and files that a server with these options needs.

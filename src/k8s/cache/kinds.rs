@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io};
 
-use k8s_openapi::api::core::v1::{Node, Pod, PodSpec, PodStatus};
+use k8s_openapi::api::core::v1::{Node, NodeCondition, NodeSpec, NodeStatus, Pod, PodSpec, PodStatus};
 use kube::{
     Resource, ResourceExt,
     core::{DeserializeGuard, ObjectMeta, PartialObjectMeta, error_boundary::InvalidObject},
@@ -144,6 +144,19 @@ impl Trim for PartialObjectMeta<Node> {
         let mut labels = self.metadata.labels.take().unwrap_or_default();
         labels.retain(|key, _| key.starts_with("topology.kubernetes.io/"));
         self.metadata = ObjectMeta { labels: Some(labels), ..identity(&mut self.metadata) };
+    }
+}
+
+/// Keeps what decides whether a pod can run on the node.
+impl Trim for Node {
+    fn trim(&mut self) {
+        self.metadata = ObjectMeta { labels: self.metadata.labels.take(), ..identity(&mut self.metadata) };
+        self.spec = self.spec.take().map(|NodeSpec { taints, .. }| NodeSpec { taints, ..NodeSpec::default() });
+        let conditions = self.status.take().and_then(|status| status.conditions).into_iter().flatten();
+        let ready = conditions.filter(|condition| condition.type_ == "Ready");
+        let ready =
+            ready.map(|NodeCondition { type_, status, .. }| NodeCondition { type_, status, ..Default::default() });
+        self.status = Some(NodeStatus { conditions: Some(ready.collect()), ..NodeStatus::default() });
     }
 }
 

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::core::ObjectMeta;
 use serde_json::{Map, Value};
 
-use crate::api::FINALIZER_RECOVERY;
+use crate::{api::FINALIZER_RECOVERY, k8s::restored::LABEL_RESTORE};
 
 /// Key prefixes of the labels and annotations that the operator reads: its own, and the marks of GitOps tools.
 const PREFIXES: [&str; 4] =
@@ -55,7 +55,7 @@ pub(crate) fn trim(meta: &mut ObjectMeta) {
 }
 
 fn is_known(key: &str) -> bool {
-    PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+    key == LABEL_RESTORE || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
 fn known_entries(all: BTreeMap<String, String>) -> BTreeMap<String, String> {

@@ -17,6 +17,7 @@ pub(crate) struct InstanceMetrics {
     stopped: PerCluster<IntGaugeVec>,
     problem: PerCluster<IntGaugeVec>,
     retained_claims: PerCluster<IntGaugeVec>,
+    crowded: PerCluster<IntGaugeVec>,
     certificate_expiry: PerCluster<IntGaugeVec>,
     volume_size: PerCluster<IntGaugeVec>,
     volume_used: PerCluster<IntGaugeVec>,
@@ -33,6 +34,11 @@ impl InstanceMetrics {
             stopped: add("baton_instances_stopped", "1 if spec.instances.stopped is true, otherwise 0.", cluster)?,
             problem: add("baton_instances_problem", "1 while a problem with this reason lasts.", reason)?,
             retained_claims: add("baton_instances_retained_claims", "Claims kept for inspection.", cluster)?,
+            crowded: add(
+                "baton_instances_crowded",
+                "1 if writes depend on one node or zone that instances share.",
+                &["cluster", "domain"],
+            )?,
             certificate_expiry: add(
                 "baton_instances_certificate_expiry_timestamp_seconds",
                 "When the certificate of the servers expires.",
@@ -67,6 +73,11 @@ impl InstanceMetrics {
         per_instance(&self.clone_progress, |sample| sample.clone_percent.map(u64::from));
     }
 
+    /// Sets whether writes depend on one node and on one zone.
+    pub(crate) fn set_crowded(&self, cluster: &ClusterKey, domains: &[(&str, u64)]) {
+        replace(&self.crowded, cluster, domains);
+    }
+
     /// Counts an action on an instance of `cluster`.
     pub(crate) fn step(&self, cluster: &ClusterKey, reason: &'static str) {
         self.steps.with(cluster, &[reason]).inc();
@@ -78,6 +89,7 @@ impl InstanceMetrics {
         self.stopped.forget(cluster);
         self.problem.forget(cluster);
         self.retained_claims.forget(cluster);
+        self.crowded.forget(cluster);
         self.certificate_expiry.forget(cluster);
         self.volume_size.forget(cluster);
         self.volume_used.forget(cluster);

@@ -240,6 +240,14 @@ pub const CLUSTERS: &[Alert] = &[
         advice: "Save the data that you need, then delete the PersistentVolumeClaim.",
     },
     Alert {
+        name: "BatonNodeLossUnsafe",
+        severity: Severity::Major,
+        hold: "30m",
+        expr: r#"max by (cluster) (baton_instances_crowded{domain="node"}) == 1"#,
+        about: "Several instances share a node, and the loss of that node would stop writes.",
+        advice: "Add or uncordon a node that the pods can run on. Baton then moves an instance there.",
+    },
+    Alert {
         name: "BatonCertificateExpiring",
         severity: Severity::Major,
         hold: "1h",

@@ -26,6 +26,9 @@ const ATTEMPTS_MAX: usize = 3;
 /// Backoff after a failed attempt to make the primary writable, in milliseconds.
 const BACKOFF_MS: u64 = 30_000;
 
+/// Time for which a read-only instance waits for the other servers before it relies on its own volume, in milliseconds.
+const OWN_VOLUME_MS: u64 = 30_000;
+
 /// The decision about a read-only primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reopening {
@@ -129,7 +132,8 @@ fn backoff_reason(past: &[Past]) -> Option<String> {
 ///
 /// With lossless semi-sync, as many semi-sync replicas must respond as a failover would have to stop. Otherwise all
 /// servers must respond. Each must have been probed after the primary became read-only, must have no transaction that
-/// the primary lacks, and must receive only from the primary, directly or indirectly.
+/// the primary lacks, and must receive only from the primary, directly or indirectly. See [`has_its_commits`] for the
+/// exception.
 ///
 /// # Errors
 /// The first condition that could not be proven.
@@ -160,20 +164,28 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         Flavor::MySql => {}
     }
     let (mut evidence, mut answering, mut silent) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let self_reliant = has_its_commits(snapshot, policy, primary);
+    evidence.extend(self_reliant.then(|| Evidence::new(primary, probe.at, "has its own commits on its own volume")));
     for (addr, other) in snapshot.servers.iter().filter(|(addr, _)| *addr != primary) {
         let counts = |other: &&Observation| other.began() >= since && !policy.rebuilding.contains(addr);
         let Some(other) = other.answering().filter(counts) else {
             silent.push(addr.to_string());
             continue;
         };
-        check_other_server(snapshot, (primary, probe), addr, other)?;
+        check_other_server(snapshot, primary, addr, other)?;
+        let lacking = other.total().subtract(&probe.executed);
+        if !lacking.is_empty() && self_reliant {
+            continue;
+        } else if !lacking.is_empty() {
+            return Err(format!("{addr} has transactions that the primary lacks ({lacking})"));
+        }
         evidence.push(Evidence::new(addr, other.at, "has no transactions that the primary lacks"));
         answering.insert(addr, other);
     }
     let durability = Durability::found(snapshot, primary);
     let quorum = trusted_replicas(snapshot, answering.keys().copied());
     let enough = durability.lossless && durability.fenced_by(quorum.into_iter());
-    if !silent.is_empty() && !enough {
+    if !silent.is_empty() && !enough && !self_reliant {
         return Err(format!(
             "no usable probe of {}, which may have transactions that the primary lacks",
             silent.join(", ")
@@ -187,14 +199,37 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         other.channels.iter().any(from_primary)
             && !other.channels.iter().any(stopped_elsewhere)
             && !lacks_logs(other, probe)
+            && !other.has_torn_relay_log()
     });
     check_commits_can_complete(snapshot, policy, primary, &durability, &answering)?;
     Ok(evidence)
 }
 
+/// Checks whether a read-only instance has every commit that it confirmed, whatever the other servers have.
+///
+/// It flushed each commit before it sent it to a replica. The persisted semi-sync membership shows that it was the last
+/// primary, and that it has the same data directory. No server may have been seen with one of its transactions that it
+/// lacks, as after the restore of an older snapshot. The other servers first get time to respond and to show one.
+pub(crate) fn has_its_commits(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> bool {
+    let Some((state, probe)) = snapshot.servers.get(primary).and_then(|it| Some((it, it.answering()?))) else {
+        return false;
+    };
+    let uuid = &probe.identity.uuid;
+    let known = persisted_membership(snapshot, policy, primary).is_some_and(|it| it.uuids.get(primary) == Some(uuid));
+    let waited = state.closed_since.is_some_and(|since| probe.at.since_ms(since) >= OWN_VOLUME_MS);
+    let mut others = snapshot.servers.values().filter_map(|state| state.last.as_ref());
+    let whole = state.forgot.is_none() && others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
+    policy.is_instance(primary)
+        && probe.settings.durable_commits
+        && probe.channels.is_empty()
+        && known
+        && waited
+        && whole
+}
+
 fn check_other_server(
     snapshot: &Snapshot,
-    (primary, probe): (&ServerAddr, &Observation),
+    primary: &ServerAddr,
     addr: &ServerAddr,
     other: &Observation,
 ) -> Result<(), String> {
@@ -207,8 +242,7 @@ fn check_other_server(
             return Err(format!("{addr} replicates from a source that does not lead to the primary"));
         }
     }
-    let lacking = other.total().subtract(&probe.executed);
-    if lacking.is_empty() { Ok(()) } else { Err(format!("{addr} has transactions that the primary lacks ({lacking})")) }
+    Ok(())
 }
 
 /// Checks that enough semi-sync replicas respond for a commit on the primary to complete, and that commits would still

@@ -11,13 +11,17 @@ mod remove;
 mod revision;
 mod rollout;
 mod scale;
+mod spread;
 mod storage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+#[doc(hidden)]
+pub use self::spread::nodes_to_spread_to;
 pub use self::storage::size_for_new_claim;
 use super::{
     cause::{Cause, Problem},
+    nodes::Nodes,
     state::{Instance, Membership, Record, Revision, State},
 };
 use crate::model::{id::ServerAddr, version::Version};
@@ -88,17 +92,34 @@ pub struct Plan {
     pub problem: Option<Problem>,
     /// Number of instances that match the spec.
     pub updated: usize,
+    /// The instances that must be replaced to leave their nodes.
+    #[doc(hidden)]
+    pub moving: BTreeSet<u32>,
+    /// The instance that has had its one attempt to find a better node with its volume.
+    #[doc(hidden)]
+    pub sent_back: Option<u32>,
+    /// Whether the scheduler has found no better node for a new instance either.
+    #[doc(hidden)]
+    pub spreading_failed: bool,
+}
+
+/// Plans the next changes, without regard to nodes.
+#[must_use]
+pub fn plan(state: &State) -> Plan {
+    plan_on(state, &Nodes::default())
 }
 
 /// Plans the next changes.
+#[doc(hidden)]
 #[must_use]
-pub fn plan(state: &State) -> Plan {
+pub fn plan_on(state: &State, nodes: &Nodes) -> Plan {
     let mut plan = Plan {
         records: state.instances.iter().map(|instance| (instance.number, instance.record.clone())).collect(),
         faults: faults::find(state),
         ..Plan::default()
     };
     revision::accept(state, &mut plan);
+    spread::select(state, nodes, &mut plan);
     let recovering = state.engine.as_ref().is_some_and(|engine| engine.recovering);
     if state.spec.stopped {
         if !recovering {
@@ -112,15 +133,16 @@ pub fn plan(state: &State) -> Plan {
             join::admit(state, &mut plan);
         }
         if !recovering && !state.spec.paused {
-            change(state, &mut plan);
+            change(state, nodes, &mut plan);
         }
     }
-    progress::describe(state, &mut plan);
+    progress::describe(state, nodes, &mut plan);
     plan
 }
 
 /// Adds, removes and updates instances.
-fn change(state: &State, plan: &mut Plan) {
+fn change(state: &State, nodes: &Nodes, plan: &mut Plan) {
+    spread::abandon(state, nodes, plan);
     join::provide_data(state, plan);
     remove::finish(state, plan);
     remove::replace_broken(state, plan);
@@ -130,6 +152,9 @@ fn change(state: &State, plan: &mut Plan) {
         && state.instances.iter().all(|instance| plan.records.get(&instance.number) == Some(&instance.record));
     if unchanged && !scale::remove_surplus(state, plan) {
         rollout::advance(state, plan);
+        if state.instances.iter().all(|it| plan.target.as_ref().is_some_and(|target| rollout::is_updated(it, target))) {
+            spread::send_back(state, nodes, plan);
+        }
     }
 }
 

@@ -146,6 +146,8 @@ pub struct Repair {
     pub has_primary: bool,
     /// Whether a new instance is cloning this server.
     pub is_donor: bool,
+    /// Whether the server again has every transaction that a power loss may have taken from its relay log.
+    pub recovered: bool,
 }
 
 /// Request to create the first server of a cluster, and to run scripts on it.

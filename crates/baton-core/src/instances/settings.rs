@@ -29,6 +29,11 @@ pub const FIXED: &[(&str, &str)] = &[
     ("disabled_storage_engines", "MyISAM,ARCHIVE"),
 ];
 
+/// The value of `sync_relay_log` with which a manager shows that the server's relay log may have lost its end. Every
+/// executor of a failover reads it with its probes. It is close to MySQL's default, and no user would choose it.
+#[doc(hidden)]
+pub const RELAY_LOG_IN_DOUBT: u32 = 10_007;
+
 /// Options that a user's `config` may override.
 pub const DEFAULTS: &[(&str, &str)] = &[
     ("character_set_server", "utf8mb4"),

@@ -159,7 +159,7 @@ pub struct Claim {
     pub bound: bool,
     /// Whether a user has deleted the claim. It stays while a pod uses it.
     pub deleting: bool,
-    /// Requested size in bytes.
+    /// Size that Baton has requested, in bytes.
     pub requested: u64,
     /// Actual size in bytes.
     pub capacity: u64,
@@ -247,6 +247,9 @@ pub struct Server {
     /// Whether the server lacks transactions that are not in the primary's binary logs, so that only a clone can help.
     #[doc(hidden)]
     pub stale: bool,
+    /// Whether the server reports a possible loss of its relay log, and is proven to have those transactions again.
+    #[doc(hidden)]
+    pub recovered: bool,
     /// Whether the server is under maintenance.
     pub maintenance: bool,
     /// Zone of the server.

@@ -107,6 +107,12 @@ impl Outside {
 }
 
 impl Observation {
+    /// Checks whether the server still has a relay log from before a power loss, which may end in a torn event.
+    pub(crate) fn has_torn_relay_log(&self) -> bool {
+        let unused = |channel: &Channel| channel.stopped() && channel.source_uuid.is_some() && channel.heartbeats == 0;
+        self.setup.relay_log_in_doubt && self.channels.first().is_some_and(unused)
+    }
+
     /// Returns all transactions that the server has received or executed.
     #[must_use]
     pub fn total(&self) -> GtidSet {

@@ -147,6 +147,7 @@ fn settings(version: Version) -> String {
                   @@report_port AS report_port, @@global.read_only AS read_only, @@log_bin AS log_bin, \
                   @@global.binlog_format AS binlog_format, @@relay_log_recovery AS relay_log_recovery, \
                   @@global.sync_binlog AS sync_binlog, @@global.max_connections AS max_connections, \
+                  @@global.sync_relay_log AS sync_relay_log, \
                   @@global.innodb_flush_log_at_trx_commit AS flush_log";
     let renamed = if version.has_replica_variables() {
         "@@log_replica_updates AS log_replica_updates, @@global.replica_net_timeout AS net_timeout"

@@ -12,6 +12,7 @@ use super::{
     translate::{read_phase, recovery_of},
 };
 use crate::{
+    api::mysql_cluster::instances::names::ANNOTATION_HEALED_AT,
     api::{
         ANNOTATION_ACCEPT_LOSS, LABEL_CLUSTER, MysqlFailover,
         mysql_cluster::FailoverSummary,
@@ -30,6 +31,7 @@ use crate::{
         },
     },
     k8s::deadline::{CallError, call},
+    k8s::restored,
     telemetry::metrics::phase_name,
 };
 
@@ -184,7 +186,7 @@ fn past(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Past {
         name: record.name_any(),
         phase,
         age_ms: age_ms(record, now),
-        acknowledged: record.acknowledged(),
+        acknowledged: record.acknowledged() || record.annotations().contains_key(ANNOTATION_HEALED_AT),
         made: record.status.as_ref().and_then(|status| status.new_primary.as_deref()?.parse().ok()),
         old: record.status.as_ref().and_then(|status| status.old_primary.as_deref()?.parse().ok()),
         reopened: made_by_baton(record) && phase != Phase::Refused && kind(record) == RecoveryKind::Reopen,
@@ -220,7 +222,7 @@ fn request(record: &MysqlFailover) -> Option<Request> {
             cause.analysis
         )
     });
-    problem = problem.or_else(|| accepted_loss(record)?.err());
+    problem = problem.or_else(|| accepted_loss(record)?.err()).or_else(|| restored::refusal(record));
     let mut read = |field: &str, text: &Option<String>| {
         let addr = text.as_deref().map(str::parse::<ServerAddr>).transpose();
         addr.map_err(|error| problem = Some(format!("{field}: {error}"))).ok().flatten()

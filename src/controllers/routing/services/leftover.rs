@@ -13,11 +13,14 @@ use super::{
 };
 use crate::{
     core::model::id::ClusterKey,
-    k8s::deadline::{CallError, call},
+    k8s::{
+        deadline::{CallError, call},
+        restored::is_orphan,
+    },
 };
 
 /// Deletes each EndpointSlice that the `MysqlCluster` with this `key` and `uid` owns and that belongs to none of the
-/// Services in `configs`. Returns the number of deleted slices.
+/// Services in `configs`, and each that was restored from a backup. Returns the number of deleted slices.
 ///
 /// # Errors
 /// [`CallError`].
@@ -27,12 +30,25 @@ pub async fn remove(
     uid: &str,
     configs: &[ServiceConfig],
 ) -> Result<usize, CallError> {
+    let left = |slice: &EndpointSlice| owned_by_uid(slice, uid) && !configs.iter().any(|config| is_of(slice, config));
+    remove_if(client, key, |slice| left(slice) || is_orphan(slice, &key.name)).await
+}
+
+/// Deletes the cluster's EndpointSlices that were restored from a backup.
+pub(crate) async fn remove_restored(client: &Client, key: &ClusterKey) -> Result<usize, CallError> {
+    remove_if(client, key, |slice| is_orphan(slice, &key.name)).await
+}
+
+async fn remove_if(
+    client: &Client,
+    key: &ClusterKey,
+    left: impl Fn(&EndpointSlice) -> bool,
+) -> Result<usize, CallError> {
     let slices: Api<EndpointSlice> = Api::namespaced(client.clone(), &key.namespace);
     let params = ListParams::default().labels(&made_by_baton(key));
     let found = call("list the EndpointSlices", slices.list(&params)).await?;
-    let left = |slice: &&EndpointSlice| owned_by_uid(slice, uid) && !configs.iter().any(|config| is_of(slice, config));
     let mut removed = 0;
-    for slice in found.items.iter().filter(left) {
+    for slice in found.items.iter().filter(|slice| left(slice)) {
         remove_one(&slices, slice).await?;
         removed += 1;
     }

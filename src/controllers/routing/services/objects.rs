@@ -15,7 +15,10 @@ use super::{ServiceConfig, ServiceRole};
 use crate::{
     api::{GROUP, LABEL_CLUSTER, LABEL_ROLE},
     core::model::id::{ClusterKey, ServerAddr},
-    k8s::apply::owned_by,
+    k8s::{
+        apply::owned_by,
+        restored::{LABEL_EXCLUDE, is_orphan},
+    },
 };
 
 /// Port name in the Service and in its slices. Kubernetes matches the ports by this name.
@@ -133,7 +136,8 @@ pub(super) fn slice_of(
         protocol: Some("TCP".to_owned()),
         app_protocol: None,
     };
-    let labels = [(LABEL_SERVICE, config.service.as_str()), (LABEL_MANAGED_BY, GROUP)];
+    // In a restored copy of the namespace, the slice would route clients to the original servers.
+    let labels = [(LABEL_SERVICE, config.service.as_str()), (LABEL_MANAGED_BY, GROUP), (LABEL_EXCLUDE, "true")];
     EndpointSlice {
         metadata: metadata(key, uid, config.part, name, &labels),
         address_type: family.address_type().to_owned(),
@@ -211,7 +215,8 @@ pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let Some(found) = found else { return Claim::Missing };
     let owner = found.owner_references().iter().find(|owner| owner.controller == Some(true));
     let spec = found.spec.clone().unwrap_or_default();
-    if owner.is_none_or(|owner| owner.uid != uid) {
+    let restored = wanted.labels().get(LABEL_CLUSTER).is_some_and(|cluster| is_orphan(found, cluster));
+    if !restored && owner.is_none_or(|owner| owner.uid != uid) {
         let reason = owner.map(|owner| format!("is owned by {} {} (UID {})", owner.kind, owner.name, owner.uid));
         return Claim::Foreign(reason.unwrap_or_else(|| "is not owned by this MysqlCluster".to_owned()));
     }
@@ -225,5 +230,5 @@ pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let labelled =
         |labels: &BTreeMap<String, String>| wanted.labels().iter().all(|(key, value)| labels.get(key) == Some(value));
     let same = wanted.spec.as_ref().map(ports) == found.spec.as_ref().map(ports) && labelled(found.labels());
-    if same { Claim::AsWanted } else { Claim::Differs }
+    if same && !restored { Claim::AsWanted } else { Claim::Differs }
 }

@@ -17,6 +17,15 @@ pub const CLIENT_OPTIONS: &str = "/run/baton/client.cnf";
 pub const ADMINISTRATOR: &str = "baton_admin";
 /// Type of the condition that is true when all instances run and match the spec.
 pub const UP_TO_DATE: &str = "UpToDate";
+/// Type of the condition that is true when the loss of one node would neither stop writes nor lose a confirmed commit.
+#[doc(hidden)]
+pub const SURVIVES_NODE_LOSS: &str = "SurvivesNodeLoss";
+/// The same for one zone.
+#[doc(hidden)]
+pub const SURVIVES_ZONE_LOSS: &str = "SurvivesZoneLoss";
+/// Annotation on a `MysqlFailover`: the time at which all instances worked again, which ends its cooldown.
+#[doc(hidden)]
+pub const ANNOTATION_HEALED_AT: &str = "mysql.baton.dev/healed-at";
 
 /// Returns the name of an instance, which is also that of its pod and its PersistentVolumeClaim.
 #[must_use]

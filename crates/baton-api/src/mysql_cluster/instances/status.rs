@@ -115,7 +115,7 @@ pub struct RolloutStatus {
     pub revisions: Vec<RevisionStatus>,
 
     /// PersistentVolumeClaims of removed instances that may hold data which exists nowhere else. Inspect and delete
-    /// them. Baton stops replacing instances while there are two.
+    /// them. Baton deletes one that has no confirmed commit of its own within a week.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retained_claims: Vec<RetainedClaim>,
 }

@@ -126,10 +126,11 @@ impl Machine {
         let probe = self.members.get(addr)?.probe.as_ref().filter(|_| self.policy.exclusion_reason(addr).is_none())?;
         // Do not start a receiver that points at another server. That may be a replaced primary, which only this
         // stopped receiver keeps from confirming commits.
-        if probe
-            .channels
-            .iter()
-            .any(|channel| channel.receiver == Receiver::Stopped && !self.source_is_primary(channel))
+        if probe.has_torn_relay_log()
+            || probe
+                .channels
+                .iter()
+                .any(|channel| channel.receiver == Receiver::Stopped && !self.source_is_primary(channel))
         {
             return None;
         }
@@ -196,7 +197,12 @@ impl Machine {
             false => set,
         };
         let lacking = primary.map(|primary| waits(primary, probe.total().subtract(&primary.executed)));
-        let lacking = lacking.unwrap_or_default();
+        let mut lacking = lacking.unwrap_or_default();
+        // An instance has every commit that it confirmed, so transactions from other sources are errant.
+        let managed = self.policy.is_instance(&self.record.old_primary) && self.reopen.membership.is_some();
+        if let Some(primary) = primary.filter(|_| managed) {
+            lacking = lacking.of_source(&primary.identity.uuid);
+        }
         let objection = match *server == self.record.old_primary {
             true => (!probe.channels.is_empty()).then(|| "the primary has been reconfigured as a replica".to_owned()),
             false if probe.settings.writable() => Some(format!("another server, {server}, has become writable")),

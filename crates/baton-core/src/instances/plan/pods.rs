@@ -30,6 +30,10 @@ pub(super) fn run(state: &State, plan: &mut Plan) {
             (_, Some(pod)) if pod.ended && !pod.deleting => {
                 plan.steps.push(Step::DeletePod(number, "it has terminated"))
             }
+            // The kubelet stops a pod without deleting it when its node shuts down. The deletion starts a switchover.
+            (_, Some(pod)) if !pod.deleting && instance.is_primary() && instance.is(Phase::Stopping) => {
+                plan.steps.push(Step::DeletePod(number, "its node is stopping it"))
+            }
             // An instance that has had data never gets an empty volume.
             (None, _) if instance.had_data() => {}
             (None, _) => plan.steps.push(Step::CreateClaim(number)),

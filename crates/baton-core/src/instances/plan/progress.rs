@@ -3,6 +3,7 @@
 use super::{Plan, Step, rollout, scale};
 use crate::instances::{
     cause::Cause,
+    nodes::Nodes,
     protocol::Phase,
     state::{Errant, Instance, Membership, Pod, State, Switchover},
 };
@@ -11,16 +12,18 @@ use crate::instances::{
 const GRACE_MS: u64 = 60_000;
 /// The same for a claim that is not bound or a pod that is not scheduled.
 const PENDING_MS: u64 = 20_000;
+/// The same while Kubernetes is starting the pod. An autoscaler, an image pull or an attachment can take minutes.
+const STARTING_MS: u64 = 900_000;
 
 /// Sets the plan's count of updated instances, its progress and, if there is none yet, its problem.
-pub(super) fn describe(state: &State, plan: &mut Plan) {
+pub(super) fn describe(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let updated = state.active().filter(|instance| matches_spec(state, instance, plan)).count();
-    let lasting = state.active().filter(|instance| is_lasting(instance, plan));
+    let lasting = state.active().filter(|instance| is_lasting(nodes, instance, plan));
     if let Some(fault) = lasting.filter_map(|instance| plan.faults.get(&instance.number)).next().cloned() {
         plan.report(fault);
     }
     plan.updated = updated;
-    plan.progress = plan.progress.take().or_else(|| progress(state, plan));
+    plan.progress = plan.progress.take().or_else(|| progress(state, nodes, plan));
 }
 
 fn matches_spec(state: &State, instance: &Instance, plan: &Plan) -> bool {
@@ -29,9 +32,16 @@ fn matches_spec(state: &State, instance: &Instance, plan: &Plan) -> bool {
     updated && expanded && !scale::must_be_replaced(state, instance, plan)
 }
 
-fn is_lasting(instance: &Instance, plan: &Plan) -> bool {
+fn is_starting(nodes: &Nodes, instance: &Instance) -> bool {
+    nodes.placement(instance).is_some_and(|placement| placement.starting)
+}
+
+fn is_lasting(nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
     let rebuildable = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuildable));
     let grace_ms = match plan.faults.get(&instance.number).map(|fault| fault.cause) {
+        Some(Cause::Unreachable | Cause::ClaimPending | Cause::Unschedulable) if is_starting(nodes, instance) => {
+            STARTING_MS
+        }
         Some(Cause::Unreachable | Cause::ManagerUnreachable) => GRACE_MS,
         Some(Cause::ErrantTransactions) if rebuildable => GRACE_MS,
         Some(Cause::ClaimPending | Cause::Unschedulable) => PENDING_MS,
@@ -40,7 +50,7 @@ fn is_lasting(instance: &Instance, plan: &Plan) -> bool {
     plan.fault_age_ms(instance) >= Some(grace_ms)
 }
 
-fn progress(state: &State, plan: &Plan) -> Option<String> {
+fn progress(state: &State, nodes: &Nodes, plan: &Plan) -> Option<String> {
     if state.spec.stopped {
         let running = state.instances.iter().any(|instance| instance.pod.is_some());
         return Some(if running { "stopping" } else { "stopped" }.to_owned());
@@ -52,7 +62,7 @@ fn progress(state: &State, plan: &Plan) -> Option<String> {
     }
     let switching =
         state.switchover == Switchover::Running || plan.steps.iter().any(|it| matches!(it, Step::SwitchOver(_)));
-    let activities = state.instances.iter().filter_map(|instance| activity(state, instance, plan));
+    let activities = state.instances.iter().filter_map(|instance| activity(state, nodes, instance, plan));
     Some(match activities.min_by_key(|(rank, _)| *rank) {
         _ if switching => "switching over".to_owned(),
         Some((_, activity)) => activity,
@@ -68,7 +78,7 @@ fn progress(state: &State, plan: &Plan) -> Option<String> {
 }
 
 /// Describes what an instance is doing, with a rank that puts the most informative activity first.
-fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, String)> {
+fn activity(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> Option<(u8, String)> {
     let name = state.name_of(instance);
     let percent = instance.report.as_ref().and_then(|report| report.clone.as_ref()).map_or(0, |clone| clone.percent);
     let rebuilding = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuilding));
@@ -81,6 +91,10 @@ fn activity(state: &State, instance: &Instance, plan: &Plan) -> Option<(u8, Stri
         _ if rebuilding => (0, format!("rebuilding {name}")),
         _ if instance.works() => return None,
         Membership::Leaving => (1, format!("removing {name}")),
+        _ if is_starting(nodes, instance) && plan.fault_age_ms(instance) >= Some(PENDING_MS) => {
+            let why = instance.pod.as_ref().and_then(|pod| pod.problem.as_ref());
+            (2, format!("waiting for Kubernetes to start {name}: {}", why.map_or("see its Events", |it| &it.message)))
+        }
         Membership::Joining => (2, format!("{name} is catching up")),
         Membership::Pending if instance.had_data() || instance.is(Phase::Starting) => (3, format!("starting {name}")),
         Membership::Pending => (4, format!("creating {name}")),

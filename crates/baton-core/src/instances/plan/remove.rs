@@ -2,17 +2,17 @@
 
 use super::{Plan, Step, rollout};
 use crate::instances::{
-    cause::{Cause, Problem},
+    cause::Cause,
     protocol::Phase,
     state::{Errant, Instance, Membership, State},
 };
 
-/// Number of retained claims at which Baton stops replacing instances.
-const RETAINED_MAX: usize = 2;
 /// Time for which a fault that cannot pass by itself must last before the instance is replaced, in milliseconds.
 const CONFIRM_MS: u64 = 30_000;
 /// The same for a replica that lacks purged transactions. No failover is possible meanwhile.
 const STALE_MS: u64 = 5000;
+/// The same for a deleted pod that its kubelet does not stop.
+const HUNG_MS: u64 = 60_000;
 /// Time for comparing a running server with the primary before its claim is retained, in milliseconds.
 const COMPARE_MS: u64 = 15_000;
 
@@ -20,19 +20,14 @@ const COMPARE_MS: u64 = 15_000;
 pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
     let Some(primary) = state.primary() else { return };
     let idle = primary.writable && plan.records.values().all(|record| record.membership != Membership::Leaving);
-    // Stale replicas can keep the primary from committing, or from becoming writable, until their replacements exist.
+    // Broken replicas can keep the primary from committing, or from becoming writable, until their replacements exist.
     // They stay until then, because `finish` needs a writable primary.
     let stuck = !primary.writable || primary.acking < primary.wait_count;
-    let due = |instance: &&Instance| (idle || stuck && instance.is_stale()) && is_broken(state, instance, plan);
+    // What a read-only primary lacks may be confirmed commits, so that replica must stay promotable.
+    let ahead = |instance: &Instance| !primary.writable && plan.has_fault(instance, Cause::ErrantTransactions);
+    let blocks = |instance: &Instance| stuck && (state.spec.standalone && !ahead(instance) || instance.is_stale());
+    let due = |instance: &&Instance| (idle || blocks(instance)) && is_broken(state, instance, plan);
     let Some(broken) = state.active().find(due) else { return };
-    if state.retained >= RETAINED_MAX && broken.claim.is_some() && !(broken.is_stale() && is_redundant(broken)) {
-        let message = format!(
-            "{} is not replaced, because the claims of {RETAINED_MAX} earlier instances await inspection; see \
-             status.rollout.retainedClaims, and delete those that you no longer need",
-            state.name_of(broken)
-        );
-        return plan.report(Problem::new(Cause::TooManyRetainedClaims, message));
-    }
     plan.set_membership(broken, Membership::Leaving);
 }
 
@@ -51,14 +46,23 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
         Cause::ReplicationFailed if instance.is_stale() => STALE_MS,
         Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => CONFIRM_MS.min(patient_ms),
         Cause::StartFailed if proven && current => CONFIRM_MS.min(patient_ms),
+        Cause::Unreachable if is_unstopped(instance) => HUNG_MS.min(patient_ms),
         Cause::Unreachable if proven || instance.pod.is_some() => patient_ms,
-        Cause::Unschedulable | Cause::ClaimPending if proven && current => patient_ms,
+        Cause::Unschedulable | Cause::ClaimPending | Cause::ContainerFailed if proven && current => patient_ms,
         _ if plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target)) => patient_ms,
         _ => return false,
     };
     // Another instance without data would have the same fault, unless the cause is its node or its copy of the data.
-    let local = matches!(fault.cause, Cause::Unreachable) || instance.report.as_ref().is_some_and(|it| it.has_data);
+    let bound = instance.claim.as_ref().is_some_and(|claim| claim.bound);
+    let local = fault.cause == Cause::Unreachable
+        || fault.cause == Cause::Unschedulable && bound
+        || instance.report.as_ref().is_some_and(|it| it.has_data);
     (instance.had_data() || local) && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
+}
+
+/// Checks whether the server runs although its pod is deleted.
+fn is_unstopped(instance: &Instance) -> bool {
+    instance.is(Phase::Running) && instance.pod.as_ref().is_some_and(|pod| pod.deleting)
 }
 
 /// Removes one leaving instance that the engine no longer depends on.
@@ -106,7 +110,7 @@ fn dispose_of_claim(instance: &Instance, plan: &Plan) -> Step {
     let redundant = is_redundant(instance);
     match plan.faults.get(&instance.number) {
         _ if !instance.had_data() => Step::DeleteClaim(instance.number),
-        _ if redundant && instance.is_stale() => Step::DeleteClaim(instance.number),
+        _ if redundant && (instance.is_stale() || is_unstopped(instance)) => Step::DeleteClaim(instance.number),
         None if redundant => Step::DeleteClaim(instance.number),
         None => Step::RetainClaim(instance.number, "its transactions could not be compared with the primary's".into()),
         Some(fault) => Step::RetainClaim(instance.number, format!("{}: {}", fault.cause, fault.message)),

@@ -25,7 +25,7 @@ pub(super) fn add(state: &State, plan: &mut Plan) {
 /// Checks whether an instance cannot be changed in place to match the spec.
 pub(super) fn must_be_replaced(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let too_new = plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target));
-    too_new || storage::is_outdated(state, instance)
+    too_new || plan.moving.contains(&instance.number) || storage::is_outdated(state, instance)
 }
 
 fn replaces(state: &State, plan: &Plan) -> bool {
@@ -70,7 +70,10 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
         return others_work && rollout::switch_over(state, plan);
     }
     // An instance that replaces another must work before that one goes.
-    let removable = !instance.had_data() || state.is_writable() && (others_work || !instance.works());
+    let moving = |instance: &Instance| plan.moving.contains(&instance.number);
+    // An instance whose node is drained may come back before its replacement works.
+    let dispensable = !instance.works() && (!moving(instance) || state.active().all(|it| it.works() || moving(it)));
+    let removable = !instance.had_data() || state.is_writable() && (others_work || dispensable);
     if removable {
         plan.set_membership(instance, Membership::Leaving);
     }

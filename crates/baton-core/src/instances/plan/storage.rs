@@ -21,9 +21,10 @@ pub(super) fn expand(state: &State, plan: &mut Plan) {
         // The file system shows the new size later than the claim does.
         let resized = |total: u64| claim.capacity >= claim.requested && total >= claim.requested / 20 * 17;
         let crowded = volume.is_some_and(|volume| volume.used_percent() >= GROW_PERCENT && resized(volume.total));
-        let grown = claim.requested.saturating_add(claim.requested / 4).div_ceil(GRAIN).saturating_mul(GRAIN);
+        let size = claim.requested.max(claim.capacity);
+        let grown = size.saturating_add(size / 4).div_ceil(GRAIN).saturating_mul(GRAIN);
         let wanted = if crowded { grown.min(state.spec.grow_to) } else { 0 }.max(state.spec.size);
-        if wanted > claim.requested.max(claim.capacity) && !is_outdated(state, instance) {
+        if wanted > size && !is_outdated(state, instance) {
             plan.steps.push(Step::Expand(instance.number, wanted));
         }
     }
@@ -57,7 +58,10 @@ pub(super) fn check_fit(state: &State) -> Result<(), Problem> {
 /// Returns the size of a new claim in bytes: that of the spec, or more if the data has outgrown it.
 #[must_use]
 pub fn size_for_new_claim(state: &State) -> u64 {
-    needed(state).div_ceil(GRAIN).saturating_mul(GRAIN).min(state.spec.grow_to).max(state.spec.size)
+    // A user or an autoresizer may have enlarged the primary's claim beyond the spec.
+    let kept = state.primary_instance().filter(|primary| !is_outdated(state, primary));
+    let limit = kept.and_then(|primary| primary.claim.as_ref()).map_or(0, |claim| claim.capacity);
+    needed(state).div_ceil(GRAIN).saturating_mul(GRAIN).min(limit.max(state.spec.grow_to)).max(state.spec.size)
 }
 
 fn needed(state: &State) -> u64 {

@@ -3,6 +3,7 @@
 mod controller;
 mod engine;
 mod invariants;
+mod nodes;
 mod random;
 mod scenarios;
 mod world;

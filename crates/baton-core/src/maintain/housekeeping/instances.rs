@@ -41,6 +41,9 @@ pub(super) fn due(
     let planned = |&(addr, seen): &(&ServerAddr, &Observation)| {
         let (action, reason) = match &seen.channels[..] {
             [] if !stays_detached(addr) && !holds_feed(snapshot, seen) => attach(policy, seen, primary)?,
+            [_] if seen.has_torn_relay_log() && can_fetch_again(seen, primary.1) => {
+                (Action::DiscardRelayLog, "a power loss may have damaged the relay log")
+            }
             [channel] => start(snapshot, policy, (addr, seen), channel, primary)?,
             _ => return None,
         };
@@ -63,6 +66,12 @@ pub(crate) fn may_be_replaced(snapshot: &Snapshot, last: Option<&Recovery>, prim
     let acts = |seen: &Observation| seen.settings.writable() && seen.channels.is_empty();
     let mut others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary && !replaced(addr));
     others.any(|(_, state)| state.answering().is_some_and(acts))
+}
+
+/// Checks whether the primary has, and can send, every transaction in a replica's relay log.
+fn can_fetch_again(seen: &Observation, primary: &Observation) -> bool {
+    let covered = primary.executed.contains(&seen.total()) && seen.executed.contains(&primary.purged);
+    covered && primary.channels.is_empty() && candidate::cannot_follow(seen, primary, &primary.executed).is_none()
 }
 
 /// Makes a server without a source, such as a new clone, a replica. The primary may still be read-only, because it

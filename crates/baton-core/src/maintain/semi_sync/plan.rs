@@ -11,7 +11,7 @@ use super::{
     selection::{Unmet, choose, exclusion},
 };
 use crate::{
-    failover::candidate::lacks_logs,
+    failover::{candidate::lacks_logs, reopen::has_its_commits},
     model::{
         action::{Action, PlannedAction},
         durability::source_side_on,
@@ -84,10 +84,13 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     let opens = cx.policy.failover.read_only == Mode::Automatic && !cx.policy.maintenance.contains(cx.primary);
     let known = cx.recorded().filter(|_| opens)?;
     // Every persisted semi-sync replica must be reachable. Otherwise a substitute would be assumed to have commits that
-    // only the unreachable replica acknowledged.
+    // only the unreachable replica acknowledged. That does not matter if the primary itself is proven to have them.
     let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
-    let below = cx.answering().filter(|(addr, seen)| known.ackers.contains(addr) && !lacks_logs(seen, cx.seen)).count();
-    if !known.ackers.iter().all(responds) || cx.enough(below) {
+    let self_reliant = has_its_commits(cx.snapshot, cx.policy, cx.primary);
+    let usable =
+        |seen: &Observation| !lacks_logs(seen, cx.seen) && (!self_reliant || cx.seen.executed.contains(&seen.total()));
+    let below = cx.answering().filter(|(addr, seen)| known.ackers.contains(addr) && usable(seen)).count();
+    if !self_reliant && !known.ackers.iter().all(responds) || cx.enough(below) {
         return None;
     }
     let mut more = known.clone();

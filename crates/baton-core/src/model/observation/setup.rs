@@ -69,6 +69,10 @@ pub struct Setup {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub free_connections: Option<usize>,
+    /// Whether the server is an instance whose relay log may have lost its end in a power loss.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub relay_log_in_doubt: bool,
     /// The accounts with `REPLICATION SLAVE`. Read only if the server does not accept the Secret's replication account,
     /// and Baton may read the grant tables.
     #[doc(hidden)]

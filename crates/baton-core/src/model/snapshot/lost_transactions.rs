@@ -44,6 +44,10 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     if now.identity.version.flavor != Flavor::MySql {
         return lost_on_mariadb(before, now);
     }
+    let doubted = before.is_some_and(|before| before.setup.relay_log_in_doubt) && !returned;
+    if now.setup.relay_log_in_doubt && !doubted && !now.channels.is_empty() {
+        return true;
+    }
     let Some(before) = before else { return now.total().is_empty() };
     let received = || before.channels.iter().zip(&now.channels);
     let same = before.executed == now.executed

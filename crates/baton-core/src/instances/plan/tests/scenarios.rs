@@ -303,7 +303,7 @@ fn size_that_the_data_does_not_fit_into_is_refused() {
 }
 
 #[test]
-fn broken_replicas_are_replaced_until_two_claims_are_retained() {
+fn broken_replicas_are_replaced_however_many_claims_are_retained() {
     on_running(3, |world| {
         world.data_mut(2).errant = true;
         world.run_until(|world| world.retained() == 1);
@@ -313,10 +313,9 @@ fn broken_replicas_are_replaced_until_two_claims_are_retained() {
         world.settle();
         assert_eq!(world.numbers(), [1, 4, 5]);
         world.data_mut(4).errant = true;
-        world.expect(Cause::TooManyRetainedClaims);
-        world.disks.remove(&2);
+        world.run_until(|world| world.retained() == 3);
         world.settle();
-        assert_eq!((world.numbers(), world.retained(), world.disruptions()), (vec![1, 5, 6], 2, (0, 0)));
+        assert_eq!((world.numbers(), world.retained(), world.disruptions()), (vec![1, 5, 6], 3, (0, 0)));
     });
 }
 
@@ -359,6 +358,15 @@ fn instance_whose_claim_is_lost_is_replaced() {
         world.lose_claim(world.primary());
         world.settle();
         assert_eq!((world.numbers(), world.counts.failovers, world.retained()), (vec![3, 4, 5], 1, 0));
+    });
+}
+
+#[test]
+fn replicas_that_lose_their_claims_together_are_replaced_although_commits_wait() {
+    on_running(3, |world| {
+        (2..=3).for_each(|number| world.lose_claim(number));
+        world.settle();
+        assert_eq!((world.numbers(), world.primary()), (vec![1, 4, 5], 1));
     });
 }
 

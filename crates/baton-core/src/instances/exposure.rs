@@ -1,0 +1,93 @@
+//! Predicts whether the loss of one node or zone would stop writes or lose confirmed commits.
+
+use std::collections::BTreeSet;
+
+use super::{
+    nodes::Nodes,
+    state::{Instance, State},
+};
+
+/// A part of the Kubernetes cluster that can fail as a whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Domain {
+    /// One node.
+    Node,
+    /// One zone.
+    Zone,
+}
+
+/// The result of a prediction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    /// Whether the cluster survives the loss of any one node or zone, if that is known.
+    pub survives: Option<bool>,
+    /// Reason of the condition.
+    pub reason: &'static str,
+    /// Message of the condition.
+    pub message: String,
+}
+
+fn verdict(survives: Option<bool>, reason: &'static str, message: impl Into<String>) -> Verdict {
+    Verdict { survives, reason, message: message.into() }
+}
+
+/// Evaluates the loss of each node or zone that has a working instance.
+#[must_use]
+pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
+    let working: Vec<_> = state.instances.iter().filter(|instance| instance.works()).collect();
+    if !state.is_writable() || !working.iter().any(|instance| instance.is_primary()) {
+        return verdict(None, "NoWritablePrimary", "the cluster has no writable primary");
+    }
+    let place = |instance: &Instance| match domain {
+        Domain::Node => nodes.name_of(instance),
+        Domain::Zone => nodes.zone_of(instance),
+    };
+    let kind = if domain == Domain::Node { "node" } else { "zone" };
+    let Some(places) = working.iter().map(|instance| place(instance)).collect::<Option<BTreeSet<_>>>() else {
+        let message = "a node has no label topology.kubernetes.io/zone, or the operator may not read nodes";
+        return verdict(None, "ZoneUnknown", message);
+    };
+    for name in places {
+        let (lost, left): (Vec<&Instance>, Vec<&Instance>) = working.iter().partition(|it| place(it) == Some(name));
+        if let Some((reason, effect)) = effect(state, domain, &lost, left.len()) {
+            let names = Vec::from_iter(lost.iter().map(|instance| state.name_of(instance))).join(" and ");
+            return verdict(Some(false), reason, format!("the loss of {kind} {name}, which runs {names}, {effect}"));
+        }
+    }
+    verdict(
+        Some(true),
+        "Spread",
+        format!("the loss of one {kind} would neither stop writes nor lose a confirmed commit"),
+    )
+}
+
+/// Returns the reason and the description of the harm, if the instances `lost` fail and `left` others remain.
+fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Option<(&'static str, &'static str)> {
+    let acks = state.spec.acks;
+    let has_primary = lost.iter().any(|instance| instance.is_primary());
+    let semi_sync = lost.iter().filter(|it| !it.is_primary() && it.server.as_ref().is_some_and(|it| it.listed)).count();
+    let waits = acks > 0 && state.primary().is_some_and(|primary| primary.wait_count >= acks);
+    Some(match () {
+        () if left <= acks && lost.len() == 1 => (
+            "TooFewInstances",
+            "would stop writes, because too few other instances work; see UpToDate, or raise spec.instances.count",
+        ),
+        () if left <= acks && domain == Domain::Node => {
+            ("SharedNode", "would stop writes; add a node that the pods can run on")
+        }
+        () if left <= acks => ("SharedZone", "would stop writes; add a node in another zone"),
+        () if has_primary && !waits => (
+            "Asynchronous",
+            "could lose confirmed commits, because they wait for no replica; set spec.durability.mode to SemiSync",
+        ),
+        () if has_primary && semi_sync >= acks && domain == Domain::Node => (
+            "SharedNode",
+            "would stop writes, because only they may have the last commits; add a node that the pods can run on",
+        ),
+        () if has_primary && semi_sync >= acks => (
+            "SharedZone",
+            "would stop writes, because only they may have the last commits; set spec.durability.zones to 2",
+        ),
+        () => return None,
+    })
+}

@@ -1,0 +1,97 @@
+//! The Kubernetes nodes, and the place of each instance on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::state::{Instance, Spec};
+
+/// The planner's knowledge of the nodes.
+#[derive(Debug, Clone, Default)]
+pub struct Nodes {
+    /// All nodes by name. Empty if the operator may not read them.
+    pub all: BTreeMap<String, Node>,
+    /// The place of each instance, by number.
+    pub placements: BTreeMap<u32, Placement>,
+    /// Whether an instance may be moved away from another one now.
+    pub spreads: bool,
+    /// The instances whose pods have already been deleted for that purpose.
+    pub sent_back: BTreeSet<u32>,
+}
+
+/// One node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Node {
+    /// Label `topology.kubernetes.io/zone`.
+    pub zone: Option<String>,
+    /// Label `kubernetes.io/arch`.
+    pub architecture: Option<String>,
+    /// Whether the kubelet reports that the node works.
+    pub ready: bool,
+    /// Whether the node is cordoned, or an autoscaler is removing it.
+    pub draining: bool,
+    /// Whether the node's labels and taints admit the cluster's pods.
+    pub suitable: bool,
+}
+
+/// The place of one instance.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Placement {
+    /// Node of the pod.
+    pub node: Option<String>,
+    /// Node on which the instance last had a pod.
+    pub last_node: Option<String>,
+    /// Whether the pod is on the node for which its volume was provisioned, so that the volume may be unable to leave.
+    pub pinned: bool,
+    /// Whether the pod waits for a node, a volume or an image, and nothing shows that it waits in vain.
+    pub starting: bool,
+}
+
+impl Node {
+    /// Checks whether a new pod of the cluster could be scheduled here, given enough resources.
+    #[must_use]
+    pub fn is_available(&self) -> bool {
+        self.ready && self.suitable && !self.draining
+    }
+}
+
+impl Nodes {
+    /// Returns the place of an instance.
+    #[must_use]
+    pub fn placement(&self, instance: &Instance) -> Option<&Placement> {
+        self.placements.get(&instance.number)
+    }
+
+    /// Returns the name of the node of an instance's pod.
+    #[must_use]
+    pub fn name_of(&self, instance: &Instance) -> Option<&str> {
+        self.placement(instance)?.node.as_deref()
+    }
+
+    /// Returns the node of an instance's pod.
+    #[must_use]
+    pub fn node_of(&self, instance: &Instance) -> Option<&Node> {
+        self.all.get(self.name_of(instance)?)
+    }
+
+    /// Returns the zone of an instance's pod.
+    #[must_use]
+    pub fn zone_of(&self, instance: &Instance) -> Option<&str> {
+        self.node_of(instance)?.zone.as_deref()
+    }
+
+    /// Returns the architecture of the instances with data, preferably the primary's. MySQL clones only within one.
+    #[must_use]
+    pub fn architecture(&self, instances: &[Instance]) -> Option<&str> {
+        let of = |instance: &Instance| {
+            let placement = self.placement(instance)?;
+            self.all.get(placement.node.as_ref().or(placement.last_node.as_ref())?)?.architecture.as_deref()
+        };
+        let with_data = || instances.iter().filter(|instance| instance.had_data());
+        with_data().filter(|instance| instance.is_primary()).chain(with_data()).find_map(of)
+    }
+}
+
+/// Checks whether the eviction of any one instance would stop writes.
+#[must_use]
+pub fn needs_every_instance(spec: &Spec) -> bool {
+    spec.standalone && spec.count <= spec.acks + 1
+}

@@ -1,0 +1,141 @@
+//! Moves instances off nodes that are drained or gone, and away from each other.
+//!
+//! The scheduler places every pod. To move an instance, Baton deletes its pod if the volume can follow. Otherwise it
+//! adds an instance, and removes the old one once the new one works.
+
+use std::collections::BTreeSet;
+
+use super::{Plan, Step, join};
+use crate::instances::{
+    cause::Cause,
+    nodes::{Node, Nodes, needs_every_instance},
+    state::{Instance, Membership, State, Switchover},
+};
+
+/// Time for which Baton waits for a node to come back or to be replaced, or for the scheduler, in milliseconds.
+const WAIT_MS: u64 = 30_000;
+
+/// Selects the instances that must be replaced to leave their nodes.
+pub(super) fn select(state: &State, nodes: &Nodes, plan: &mut Plan) {
+    let movable = || state.active().filter(|instance| instance.had_data() && !instance.is_exempt());
+    plan.moving = movable().filter(|it| must_leave(state, nodes, it, plan)).map(|it| it.number).collect();
+    if !plan.moving.is_empty() || !nodes.spreads {
+        return;
+    }
+    let Some(crowded) = crowded(state, nodes).filter(|instance| !can_be_sent_back(nodes, instance)) else { return };
+    plan.spreading_failed = additional(state).is_some_and(|new| is_misplaced(state, nodes, crowded, new, plan));
+    if !plan.spreading_failed && established(state).all(Instance::works) {
+        plan.moving.insert(crowded.number);
+    }
+}
+
+/// Returns the instance that is being added to replace another.
+fn additional(state: &State) -> Option<&Instance> {
+    state.active().last().filter(|_| state.active().count() > state.spec.count)
+}
+
+/// Returns the instances without the [`additional`] one.
+fn established(state: &State) -> impl Iterator<Item = &Instance> + Clone {
+    let additional = additional(state).map(|instance| instance.number);
+    state.active().filter(move |instance| Some(instance.number) != additional)
+}
+
+fn available<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a String, &'a Node)> + use<'a> {
+    let architecture = nodes.architecture(&state.instances);
+    let fits = move |node: &Node| architecture.is_none() || node.architecture.as_deref() == architecture;
+    nodes.all.iter().filter(move |(_, node)| node.is_available() && fits(node))
+}
+
+/// Returns the available nodes that have no established instance.
+fn free<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a String, &'a Node)> + use<'a> {
+    let used: BTreeSet<_> = established(state).filter_map(|instance| nodes.name_of(instance)).collect();
+    available(state, nodes).filter(move |(name, _)| !used.contains(name.as_str()))
+}
+
+fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
+    let has_node = available(state, nodes).next().is_some();
+    match stranded_on(nodes, instance, plan) {
+        // Without a free node, a drained one is probably being restarted.
+        Some(home) => {
+            let gone = !nodes.all.contains_key(home) && plan.fault_age_ms(instance) >= Some(WAIT_MS);
+            free(state, nodes).next().is_some() || gone && has_node
+        }
+        // The disruption budget refuses the eviction of such an instance.
+        None => has_node && needs_every_instance(&state.spec) && nodes.node_of(instance).is_some_and(|it| it.draining),
+    }
+}
+
+/// Returns the last node of an instance that cannot be scheduled, if that node is gone or takes no pods.
+fn stranded_on<'a>(nodes: &'a Nodes, instance: &Instance, plan: &Plan) -> Option<&'a String> {
+    let home = nodes.placement(instance)?.last_node.as_ref()?;
+    let closed = !nodes.all.is_empty() && nodes.all.get(home).is_none_or(|node| node.draining || !node.ready);
+    (closed && plan.has_fault(instance, Cause::Unschedulable)).then_some(home)
+}
+
+/// Returns the free nodes on which an instance would share less with the others than it does now.
+fn better_nodes<'a>(state: &State, nodes: &'a Nodes, instance: &Instance) -> BTreeSet<&'a String> {
+    let others = || established(state).filter(|other| other.number != instance.number);
+    let name = nodes.name_of(instance);
+    let shares_node = name.is_some() && others().any(|other| nodes.name_of(other) == name);
+    let zones: BTreeSet<_> = others().filter_map(|other| nodes.zone_of(other)).collect();
+    let shares_zone = nodes.zone_of(instance).is_some_and(|zone| zones.contains(zone));
+    let has_own_zone = |node: &Node| node.zone.as_deref().is_some_and(|zone| !zones.contains(zone));
+    let better = free(state, nodes).filter(|(_, node)| shares_node || shares_zone && has_own_zone(node));
+    better.map(|(name, _)| name).collect()
+}
+
+/// Returns the replica that should move away from another instance, preferably one whose volume can follow.
+fn crowded<'a>(state: &'a State, nodes: &Nodes) -> Option<&'a Instance> {
+    let replicas = established(state).filter(|instance| !instance.is_primary() && !instance.is_exempt());
+    let crowded = replicas.filter(|instance| !better_nodes(state, nodes, instance).is_empty());
+    crowded.min_by_key(|instance| !can_be_sent_back(nodes, instance))
+}
+
+/// Returns the nodes to which a replica could move to spread the cluster.
+#[doc(hidden)]
+#[must_use]
+pub fn nodes_to_spread_to(state: &State, nodes: &Nodes) -> BTreeSet<String> {
+    crowded(state, nodes).into_iter().flat_map(|instance| better_nodes(state, nodes, instance)).cloned().collect()
+}
+
+fn can_be_sent_back(nodes: &Nodes, instance: &Instance) -> bool {
+    !nodes.sent_back.contains(&instance.number) && nodes.placement(instance).is_some_and(|it| !it.pinned)
+}
+
+/// Checks whether the scheduler has found no better node for the instance `new`, which is to replace `old`.
+fn is_misplaced(state: &State, nodes: &Nodes, old: &Instance, new: &Instance, plan: &Plan) -> bool {
+    match nodes.name_of(new) {
+        Some(name) => !better_nodes(state, nodes, old).iter().any(|better| *better == name),
+        None => plan.fault_age_ms(new) >= Some(WAIT_MS),
+    }
+}
+
+/// Deletes the pod of a crowded replica, so that the scheduler places it again.
+pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
+    let steady = |instance: &Instance| instance.works() && nodes.node_of(instance).is_some_and(Node::is_available);
+    let complete = state.instances.len() == state.spec.count && state.instances.iter().all(steady);
+    let idle = plan.steps.is_empty() && state.switchover == Switchover::Idle && state.is_writable();
+    let due = |instance: &&Instance| can_be_sent_back(nodes, instance) && nodes.spreads && complete && idle;
+    let Some(instance) = crowded(state, nodes).filter(due) else { return };
+    if needs_every_instance(&state.spec) {
+        // A restart would stop writes, so the next plan replaces the instance.
+        plan.sent_back = Some(instance.number);
+    } else if state.can_spare(instance) {
+        plan.sent_back = Some(instance.number);
+        plan.steps.push(Step::DeletePod(instance.number, "it shares a node or zone with another instance"));
+    }
+}
+
+/// Removes the instances that cannot get their data where they are. Their claims are empty, so no waiting can pay.
+pub(super) fn abandon(state: &State, nodes: &Nodes, plan: &mut Plan) {
+    let architecture = nodes.architecture(&state.instances);
+    for instance in state.active().filter(|instance| !instance.had_data()) {
+        let node = nodes.node_of(instance);
+        let dead = node.is_some_and(|node| !node.ready) && plan.fault_age_ms(instance) >= Some(WAIT_MS);
+        let own = node.and_then(|node| node.architecture.as_deref());
+        let foreign = own.zip(architecture).is_some_and(|(own, wanted)| own != wanted);
+        if dead || stranded_on(nodes, instance, plan).is_some() || foreign && !join::holds_data(instance, plan) {
+            plan.set_membership(instance, Membership::Leaving);
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Ends the failover cooldown once the cluster has healed. The cooldown guards against an unstable network, which a
+//! complete and steady cluster disproves. It would otherwise leave the cluster unprotected against the loss of a node.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::steps::Executor;
+use crate::{
+    api::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_HEALED_AT},
+    controllers::failover::records::translate::recovery_of,
+    core::instances::state::Instance,
+    k8s::deadline::{CallError, call},
+};
+
+/// Time for which every instance must have worked.
+const STEADY: Duration = Duration::from_secs(30);
+
+/// The epoch, and the time since which every instance has worked in it.
+#[derive(Debug, Default)]
+pub(super) struct Healing(Option<(Option<i64>, Instant)>);
+
+impl Healing {
+    /// Annotates the records of the failovers from which the cluster has healed.
+    pub(super) async fn advance(&mut self, executor: &Executor<'_>) -> Result<(), CallError> {
+        let (state, epoch) = (executor.state, executor.cluster.status.epoch);
+        let working = state.instances.iter().filter(|instance| Instance::works(instance)).count();
+        let whole = state.spec.standalone && state.is_writable() && working >= state.spec.count;
+        self.0 = whole.then(|| self.0.filter(|(before, _)| *before == epoch).unwrap_or((epoch, Instant::now())));
+        if self.0.is_none_or(|(_, since)| since.elapsed() < STEADY) || !executor.shared.leads() {
+            return Ok(());
+        }
+        let blocks = |record: &&MysqlFailover| {
+            let unmarked = !record.acknowledged() && !record.annotations().contains_key(ANNOTATION_HEALED_AT);
+            let past = |number: u64| i64::try_from(number).ok() <= epoch;
+            unmarked
+                && recovery_of(record).is_ok_and(|it| it.phase.promoted() && !it.cause.reopens() && past(it.epoch.0))
+        };
+        let (api, params) = (executor.api::<MysqlFailover>(), PatchParams::default());
+        for record in executor.resources.objects.records.iter().filter(blocks) {
+            let annotations = json!({ ANNOTATION_HEALED_AT: format!("{:.0}", Timestamp::now()) });
+            let patch = Patch::Merge(json!({ "metadata": { "uid": record.uid(), "annotations": annotations } }));
+            Box::pin(call("annotate a MysqlFailover", api.patch_metadata(&record.name_any(), &params, &patch))).await?;
+        }
+        Ok(())
+    }
+}

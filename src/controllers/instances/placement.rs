@@ -1,0 +1,100 @@
+//! Assembles the planner's knowledge of the nodes, and paces the attempts to spread the instances.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use k8s_openapi::api::core::v1::{Node, PodSpec, PodTemplateSpec};
+use tokio::time::Instant;
+
+use super::{nodes, observe::Observed, spec::Cluster};
+use crate::{
+    api::{common::Truth, mysql_cluster::instances::names},
+    core::instances::{
+        exposure::{Domain, predict},
+        nodes::{Nodes, Placement},
+        plan::{Plan, nodes_to_spread_to},
+        state::{Instance, State},
+    },
+    k8s::conditions::DesiredCondition,
+};
+
+/// Time for which a better node must have been available, so that a series of drains is not disturbed.
+const SETTLE: Duration = Duration::from_secs(30);
+/// Time from the start of a failed attempt to the next one, if a further node has become available.
+const RETRY: Duration = Duration::from_secs(600);
+/// The same with the same nodes, on which resources may have been freed.
+const RETRY_UNCHANGED: Duration = Duration::from_secs(6 * 3600);
+
+/// The current attempt to spread the instances. A new leader starts another.
+#[derive(Debug, Default)]
+pub(super) struct Spreading {
+    began: Option<Instant>,
+    nodes: BTreeSet<String>,
+    sent_back: BTreeSet<u32>,
+    failed: bool,
+}
+
+impl Spreading {
+    /// Returns the nodes for the next plan.
+    pub(super) fn nodes(&mut self, listed: &[Node], cluster: &Cluster, observed: &Observed, state: &State) -> Nodes {
+        let pod = scheduling(cluster);
+        let placements = state.instances.iter().map(|it| (it.number, placement(observed, it.number))).collect();
+        let nodes = Nodes { all: nodes::for_planner(listed, &pod), placements, ..Nodes::default() };
+        // With the user's own rules, Baton cannot know which nodes are better.
+        let own_rules = pod.affinity.is_some_and(|it| it.pod_anti_affinity.is_some() || it.pod_affinity.is_some());
+        if !own_rules && state.instances.iter().all(Instance::works) {
+            self.advance(nodes_to_spread_to(state, &nodes));
+        }
+        let spreads = !own_rules && !self.failed && self.began.is_some_and(|began| began.elapsed() >= SETTLE);
+        Nodes { spreads, sent_back: self.sent_back.clone(), ..nodes }
+    }
+
+    fn advance(&mut self, better: BTreeSet<String>) {
+        let pause = if better.is_subset(&self.nodes) { RETRY_UNCHANGED } else { RETRY };
+        if better.is_empty() {
+            *self = Self::default();
+        } else if self.began.is_none_or(|began| self.failed && began.elapsed() >= pause) {
+            *self = Self { began: Some(Instant::now()), nodes: better, ..Self::default() };
+        }
+    }
+
+    /// Notes what a plan has tried.
+    pub(super) fn note(&mut self, plan: &Plan) {
+        self.sent_back.extend(plan.sent_back);
+        self.failed |= plan.spreading_failed;
+    }
+}
+
+/// Returns the pod spec of the newest revision's PodTemplate.
+fn scheduling(cluster: &Cluster) -> PodSpec {
+    let stored = cluster.rollout.revisions.last().and_then(|revision| revision.pod_template.as_deref());
+    stored.and_then(|text| serde_json::from_str::<PodTemplateSpec>(text).ok()?.spec).unwrap_or_default()
+}
+
+fn placement(observed: &Observed, number: u32) -> Placement {
+    let claim = observed.claims.get(&number).map(|claim| &claim.state);
+    let pod = observed.scheduling.get(&number).cloned().unwrap_or_default();
+    let selected = claim.and_then(|claim| claim.selected_node.clone());
+    // No provisioner has been asked for such a claim, so its StorageClass does not exist or has no free volume.
+    let unserved = pod.waits_for_claim && claim.is_some_and(|claim| !claim.provisioning);
+    Placement {
+        pinned: selected.is_some() && selected == pod.node,
+        last_node: claim.filter(|claim| claim.claim.bound).and_then(|claim| claim.last_node.clone().or(selected)),
+        starting: pod.pending && !unserved,
+        node: pod.node,
+    }
+}
+
+/// Returns the conditions about the loss of a node and of a zone. Baton does not know where other servers run.
+pub(super) fn conditions(state: &State, nodes: &Nodes) -> Vec<DesiredCondition> {
+    let condition = |(type_, domain)| {
+        let verdict = predict(state, nodes, domain);
+        DesiredCondition::new(
+            type_,
+            verdict.survives.map_or(Truth::Unknown, Truth::from),
+            verdict.reason,
+            &verdict.message,
+        )
+    };
+    let all = [(names::SURVIVES_NODE_LOSS, Domain::Node), (names::SURVIVES_ZONE_LOSS, Domain::Zone)];
+    all.into_iter().filter(|_| state.spec.standalone).map(condition).collect()
+}

@@ -1,0 +1,109 @@
+//! Nodes that lose power, die or hang. No test helps the cluster to heal.
+
+use serde_json::json;
+
+use crate::fixture::{
+    Cluster, holds,
+    nodes::{WORKERS, worker},
+    stays,
+};
+
+#[test]
+fn power_loss_of_all_nodes_loses_nothing_in_any_order_of_return() {
+    let cluster = Cluster::start_on_workers("power", "node", &json!({}));
+    let (primary, replicas, instances) = (cluster.primary(), cluster.replicas(), cluster.instances());
+    let [own, first, second] = [&primary, &replicas[0], &replicas[1]].map(|instance| cluster.node(instance));
+
+    cluster.case("the replicas return first, and are not promoted, because they may have lost their relay logs");
+    worker("power-off", &WORKERS);
+    worker("power-on", &[&first, &second]);
+    for replica in &replicas {
+        cluster.wait_equal("the mark of the power loss", &Ok("10007".to_owned()), || {
+            cluster.try_sql(replica, "SELECT @@sync_relay_log").map_err(drop)
+        });
+    }
+    stays(|| replicas.iter().for_each(|replica| assert_eq!(cluster.sql(replica, "SELECT @@super_read_only"), "1")));
+    worker("power-on", &[&own]);
+    cluster.writes();
+    cluster.heal();
+    cluster.wait_everywhere("SELECT @@sync_relay_log", "10000");
+    assert_eq!((cluster.primary(), cluster.instances()), (primary.clone(), instances.clone()));
+
+    cluster.case("the primary and one replica return, and take writes without the third");
+    worker("power-off", &WORKERS);
+    worker("power-on", &[&own, &first]);
+    cluster.writes();
+    worker("power-on", &[&second]);
+    cluster.heal();
+    assert_eq!((cluster.primary(), cluster.instances(), cluster.failovers()), (primary, instances, 0));
+    cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn dead_and_partitioned_nodes_are_failed_over_and_their_instances_replaced() {
+    let cluster = Cluster::start_on_workers("dead", "node", &json!({}));
+
+    cluster.case("the primary's node is partitioned, and returns");
+    let old = cluster.primary();
+    let node = cluster.node(&old);
+    worker("partition", &[&node]);
+    cluster.wait_for_other_primary(&old);
+    worker("heal", &[&node]);
+    cluster.heal();
+
+    cluster.case("the cooldown has ended, so the death of the next primary's node is failed over too");
+    cluster.change(&json!({ "replaceAfter": "20s" }));
+    let old = cluster.primary();
+    let node = cluster.node(&old);
+    worker("power-off", &[&node]);
+    cluster.wait_for_other_primary(&old);
+    assert_eq!(cluster.failovers(), 2);
+
+    cluster.case("its instance is replaced on the remaining nodes, and the status warns of that");
+    cluster.wait_for_replacement(&old);
+    assert!(cluster.wait_for_reason("SurvivesNodeLoss", "SharedNode").contains("would stop writes"));
+    assert!(cluster.retained()[&old].contains("is deleted by"), "{:?}", cluster.retained());
+
+    cluster.case("the instances spread when a node is added");
+    worker("remove", &[&node]);
+    worker("add", &[&node]);
+    cluster.heal();
+
+    cluster.case("the retained claim expires");
+    cluster.kubectl(&["annotate", "pvc", &old, "--overwrite", "mysql.baton.dev/delete-after=2020-01-01T00:00:00Z"]);
+    cluster.wait("the deletion of the claim", |_| !cluster.retained().contains_key(&old));
+    cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn lost_volumes_and_a_hung_kubelet_are_healed() {
+    let cluster = Cluster::start_on_workers("volumes", "node", &json!({ "replaceAfter": "20s" }));
+    let primary = cluster.primary();
+
+    cluster.case("both replicas lose their volumes under writers");
+    let replicas = cluster.replicas();
+    let objects = Vec::from_iter(replicas.iter().flat_map(|name| [format!("pvc/{name}"), format!("pod/{name}")]));
+    cluster.kubectl(&[vec!["delete", "--wait=false"], objects.iter().map(String::as_str).collect()].concat());
+    replicas.iter().for_each(|replica| cluster.wait_for_replacement(replica));
+    cluster.heal();
+    cluster.wait_equal("the known servers", &3, || crate::fixture::items(&cluster.status()["servers"]).len());
+    assert_eq!(cluster.primary(), primary);
+
+    cluster.case("all pods restart, and one volume is wiped");
+    let wiped = cluster.replicas().remove(0);
+    worker("power-off", &WORKERS);
+    cluster.on_volume(&wiped, &["find", ".", "-mindepth", "1", "-delete"]);
+    worker("power-on", &WORKERS);
+    cluster.wait_for_replacement(&wiped);
+    cluster.heal();
+
+    cluster.case("a kubelet hangs, so its deleted pod keeps running");
+    let hung = cluster.replicas().remove(0);
+    let node = cluster.node(&hung);
+    worker("hang", &[&node]);
+    assert!(cluster.problem(&hung, "Unreachable").contains("kubelet"));
+    cluster.wait("the replacement", |object| holds(object, "UpToDate") && !cluster.instances().contains(&hung));
+    worker("heal", &[&node]);
+    cluster.settle();
+    cluster.assert_no_row_is_lost();
+}
