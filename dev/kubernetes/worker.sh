@@ -35,7 +35,9 @@ make_network() {
   # shellcheck disable=SC2016  # expanded by the inner shell
   in_cluster bash -euc '
     name=$1 ip=$2 pods=$3 gateway=$4
-    [ ! -e "/run/netns/$name" ] || { ip link delete "$name"; ip netns delete "$name"; }
+    [ ! -e "/run/netns/$name" ] || ip netns delete "$name"
+    # Sockets that wait for a timeout keep the earlier namespace and its link.
+    ip link delete "$name" 2>/dev/null || true
     ip netns add "$name"
     ip link add "$name" up type veth peer name uplink netns "$name"
     ip route add "$ip" dev "$name" src "$gateway"

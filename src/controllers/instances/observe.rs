@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodTemplate, PodTemplateSpec};
 use kube::{Api, Client, ResourceExt};
 
@@ -31,6 +31,8 @@ use crate::{
 
 /// Maximum length of a message that is copied from Kubernetes, in bytes.
 pub(super) const MESSAGE_MAX: usize = 512;
+/// Time for which the pod of a check may wait for a node, which an autoscaler may be adding.
+const SCHEDULING: SignedDuration = SignedDuration::from_mins(15);
 
 /// An object with its UID, which is the precondition for deleting it.
 #[derive(Debug, Clone)]
@@ -228,7 +230,9 @@ fn check_state(pod: &Pod) -> Check {
     let Some((container, end)) =
         ended.find(|(container, end)| container.name == names::CONTAINER || end.exit_code != 0)
     else {
-        return pod_problem(pod).map_or(Check::Running, Check::Failed);
+        let young = pod.creation_timestamp().is_some_and(|it| Timestamp::now().duration_since(it.0) < SCHEDULING);
+        let problem = pod_problem(pod).filter(|problem| !young || problem.cause != Cause::Unschedulable);
+        return problem.map_or(Check::Running, Check::Failed);
     };
     let message = end.message.as_deref().or(end.reason.as_deref()).unwrap_or_default();
     match serde_json::from_str(message) {
