@@ -6,13 +6,19 @@ use super::{observe::Observed, spec::Cluster};
 use crate::{
     api::{MysqlFailover, mysql_cluster::AcknowledgedStatus},
     controllers::failover::records::translate::recovery_of,
-    core::instances::state::{Instance, State},
+    core::{
+        diagnose::quarantine::doubt_of_record,
+        failover::recovery::{Loss, Recovery},
+        instances::state::{Instance, State},
+    },
 };
 
 /// Time for which a claim without confirmed commits of its own is kept.
 const KEEP: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// Maximum number of such claims.
 const EXPIRING_MAX: usize = 2;
+/// Time by which a failover can precede the report of its fault.
+const DETECTION: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns the time at which an instance's claim may be deleted, or `None` if it may have the only copy of a confirmed
 /// commit. That is excluded only if commits wait for a replica, and every change of the primary has kept them.
@@ -30,13 +36,30 @@ pub(super) fn expiry(
     let judged = instance.server.as_ref().is_none_or(|server| server.errant.is_none())
         || quarantined.iter().any(|entry| Some(&entry.address) == address.as_ref());
     let known = instance.record.revision.is_some();
-    (durable && unconfirmed && judged && known && records.iter().all(lost_nothing)).then(|| now + KEEP)
+    let whole = |record: &MysqlFailover| recovery_of(record).map_or(record.status.is_none(), |it| lost_nothing(&it));
+    let lossless = records.iter().all(whole) && covers_fault(cluster, instance, records, now);
+    (durable && unconfirmed && judged && known && lossless).then(|| now + KEEP)
 }
 
-fn lost_nothing(record: &MysqlFailover) -> bool {
-    let Ok(it) = recovery_of(record) else { return record.status.is_none() };
-    let complete = it.lossless && it.lost.is_none() && it.consent.is_none() && it.gone_ackers.is_empty();
-    !it.phase.promoted() || it.cause.is_switchover() || it.cause.reopens() && it.consent.is_none() || complete
+fn lost_nothing(record: &Recovery) -> bool {
+    let planned = record.cause.is_switchover() || record.cause.reopens();
+    let complete = record.consent.is_none() && matches!(record.lost, None | Some(Loss::None));
+    !record.phase.promoted() || planned && complete || doubt_of_record(record).is_none()
+}
+
+/// Checks that each epoch has its record, back to one that began before the instance's fault.
+fn covers_fault(cluster: &Cluster, instance: &Instance, records: &[MysqlFailover], now: Timestamp) -> bool {
+    let fault_ms = instance.last_fault.map_or(0, |(_, age_ms)| age_ms.cast_signed());
+    let failed_at = now - SignedDuration::from_millis(fault_ms) - DETECTION;
+    for epoch in (1..=cluster.status.epoch.unwrap_or_default()).rev() {
+        let has_epoch = |record: &&MysqlFailover| recovery_of(record).is_ok_and(|it| it.epoch.0.cast_signed() == epoch);
+        match records.iter().find(has_epoch) {
+            Some(record) if record.began().is_some_and(|began| began < failed_at) => break,
+            Some(_) => {}
+            None => return false,
+        }
+    }
+    true
 }
 
 /// Returns the retained claims to delete now. If a quota keeps a new instance from getting its claim, that is all which

@@ -101,7 +101,7 @@ fn lost_volumes_and_a_hung_kubelet_are_healed() {
     let hung = cluster.replicas().remove(0);
     let node = cluster.node(&hung);
     worker("hang", &[&node]);
-    assert!(cluster.problem(&hung, "Unreachable").contains("kubelet"));
+    assert!(cluster.problem(&hung, "PodNotStopped").contains("kubelet"));
     cluster.wait("the replacement", |object| holds(object, "UpToDate") && !cluster.instances().contains(&hung));
     worker("heal", &[&node]);
     cluster.settle();

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Cluster, commands::run, nodes::WORKERS, stays, text, until};
+use crate::fixture::{Cluster, commands::run, ensure, nodes::WORKERS, stays, text, until};
 
 /// Returns an object as Velero restores it: without owners, status and assigned fields, and with its label.
 fn as_restored(object: &Value, api_version: &str, kind: &str) -> Value {
@@ -49,7 +49,7 @@ fn restored_objects_enlarged_claims_and_other_architectures_are_handled() {
     slice["endpoints"][0]["addresses"] = json!(["198.18.200.1"]);
     let mut objects = vec![slice, as_restored(&cluster.get("services", "shop").unwrap(), "v1", "Service")];
     objects.extend(cluster.list("mysqlfailovers").iter().map(|it| as_restored(it, group, "MysqlFailover")));
-    objects.extend(cluster.list("mysqlswitchovers").iter().map(|it| as_restored(it, group, "MysqlSwitchover")));
+    let switchover = as_restored(&cluster.get("mysqlswitchovers", "earlier").unwrap(), group, "MysqlSwitchover");
     objects.push(as_restored(&cluster.object(), group, "MysqlCluster"));
     cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]);
     cluster.kubectl(&["delete", "mysqlfailovers,mysqlswitchovers,pods", "--all"]);
@@ -57,8 +57,11 @@ fn restored_objects_enlarged_claims_and_other_architectures_are_handled() {
     cluster.wait("the removal of the restored endpoint", |_| !cluster.endpoints("shop").contains("198.18.200.1:3306"));
     cluster.settle();
     cluster.start_writers();
-    let request = cluster.get("mysqlswitchovers", "earlier").unwrap();
-    assert!(text(&request["status"]["message"]).contains("restored from a backup"), "{request}");
+    cluster.apply(&switchover);
+    until("the refusal of the restored switchover", || {
+        let message = text(&cluster.get("mysqlswitchovers", "earlier")?["status"]["message"]);
+        ensure(message.contains("restored from a backup"), message)
+    });
     assert_eq!((cluster.primary(), cluster.instances()), (primary, instances));
     cluster.assert_no_row_is_lost();
 }

@@ -126,6 +126,15 @@ pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bo
 /// Returns the reason why the old primary's errant transactions may have been confirmed to clients, or `None` if they
 /// provably were not.
 fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
+    let loose = "clients may have seen the errant transactions commit: this server was writable without lossless \
+         semi-sync after it was replaced";
+    doubt_of_record(record).or(state.loose.then_some(loose))
+}
+
+/// Returns the reason why a failover may have left confirmed commits on the old primary, or `None` if it provably did not.
+#[doc(hidden)]
+#[must_use]
+pub fn doubt_of_record(record: &Recovery) -> Option<&'static str> {
     match () {
         () if record.consent.is_some() => {
             Some("clients may have seen the errant transactions commit: a user chose a primary that lacks them")
@@ -141,10 +150,6 @@ fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
         () if record.lost != Some(Loss::None) || record.promoted_set.is_none() => Some(
             "clients may have seen the errant transactions commit: the failover could not prove that the new primary \
              has every confirmed write",
-        ),
-        () if state.loose => Some(
-            "clients may have seen the errant transactions commit: this server was writable without lossless \
-             semi-sync after it was replaced",
         ),
         () => None,
     }

@@ -218,7 +218,7 @@ pub(crate) fn has_its_commits(snapshot: &Snapshot, policy: &Policy, primary: &Se
     let known = persisted_membership(snapshot, policy, primary).is_some_and(|it| it.uuids.get(primary) == Some(uuid));
     let waited = state.closed_since.is_some_and(|since| probe.at.since_ms(since) >= OWN_VOLUME_MS);
     let mut others = snapshot.servers.values().filter_map(|state| state.last.as_ref());
-    let whole = state.forgot.is_none() && others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
+    let whole = others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
     policy.is_instance(primary)
         && probe.settings.durable_commits
         && probe.channels.is_empty()

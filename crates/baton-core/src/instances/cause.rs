@@ -67,6 +67,9 @@ pub enum Cause {
     /// The manager cannot undo a change that SQL has made to an account, an option or a table.
     #[doc(hidden)]
     RepairFailed,
+    /// The pod is deleted, but its kubelet has not stopped it.
+    #[doc(hidden)]
+    PodNotStopped,
     /// A cause that a newer instance manager reports.
     #[serde(other)]
     Unknown,

@@ -48,8 +48,11 @@ pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
         return verdict(None, "ZoneUnknown", message);
     };
     for name in places {
-        let (lost, left): (Vec<&Instance>, Vec<&Instance>) = working.iter().partition(|it| place(it) == Some(name));
-        if let Some((reason, effect)) = effect(state, domain, &lost, left.len()) {
+        // A failover must also stop a semi-sync replica that lags.
+        let counts = |it: &&Instance| it.works() || it.server.as_ref().is_some_and(|server| server.listed);
+        let lost: Vec<_> = state.instances.iter().filter(counts).filter(|it| place(it) == Some(name)).collect();
+        let left = working.iter().filter(|it| place(it) != Some(name)).count();
+        if let Some((reason, effect)) = effect(state, domain, &lost, left) {
             let names = Vec::from_iter(lost.iter().map(|instance| state.name_of(instance))).join(" and ");
             return verdict(Some(false), reason, format!("the loss of {kind} {name}, which runs {names}, {effect}"));
         }

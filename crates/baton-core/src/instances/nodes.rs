@@ -79,6 +79,7 @@ impl Nodes {
     }
 
     /// Returns the architecture of the instances with data, preferably the primary's. MySQL clones only within one.
+    /// Returns `None` if no available node has it, as when a cluster moves to another one with its volumes.
     #[must_use]
     pub fn architecture(&self, instances: &[Instance]) -> Option<&str> {
         let of = |instance: &Instance| {
@@ -86,7 +87,8 @@ impl Nodes {
             self.all.get(placement.node.as_ref().or(placement.last_node.as_ref())?)?.architecture.as_deref()
         };
         let with_data = || instances.iter().filter(|instance| instance.had_data());
-        with_data().filter(|instance| instance.is_primary()).chain(with_data()).find_map(of)
+        let own = with_data().filter(|instance| instance.is_primary()).chain(with_data()).find_map(of)?;
+        self.all.values().any(|node| node.is_available() && node.architecture.as_deref() == Some(own)).then_some(own)
     }
 }
 

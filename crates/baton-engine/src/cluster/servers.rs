@@ -44,7 +44,9 @@ impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn adopt_semi_sync_replicas(&mut self) {
         self.semi_sync.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
         for addr in self.snapshot.ledger.ackers() {
-            let named = !self.desired.known.contains(&addr);
+            // The status shows a deleted pod as discovered. Only pods have their UUIDs persisted.
+            let was_pod = self.snapshot.ledger.uuids().any(|(member, _)| *member == addr);
+            let named = was_pod || !self.desired.known.contains(&addr);
             if let Entry::Vacant(place) = self.snapshot.servers.entry(addr.clone()) {
                 place.insert(ServerState { named, ..ServerState::default() });
                 self.semi_sync

@@ -57,9 +57,10 @@ fn of_pod(instance: &Instance) -> Option<Problem> {
     let unreachable = |message| Some(Problem::new(Cause::Unreachable, message));
     match (&instance.pod, &instance.report) {
         (None, _) => unreachable("the pod does not exist"),
-        (Some(pod), Some(report)) if pod.deleting && report.phase != Phase::Stopping => {
-            unreachable("the pod is terminating, but the kubelet of its node has not stopped it")
-        }
+        (Some(pod), Some(report)) if pod.deleting && report.phase != Phase::Stopping => Some(Problem::new(
+            Cause::PodNotStopped,
+            "the pod is terminating, but the kubelet of its node has not stopped it",
+        )),
         (Some(_), Some(report)) => report.problem.clone(),
         (Some(pod), None) if pod.problem.is_some() => pod.problem.clone(),
         (Some(pod), None) if pod.deleting => unreachable("the pod is terminating"),

@@ -42,7 +42,7 @@ fn is_lasting(nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
         Some(Cause::Unreachable | Cause::ClaimPending | Cause::Unschedulable) if is_starting(nodes, instance) => {
             STARTING_MS
         }
-        Some(Cause::Unreachable | Cause::ManagerUnreachable) => GRACE_MS,
+        Some(Cause::Unreachable | Cause::ManagerUnreachable | Cause::PodNotStopped) => GRACE_MS,
         Some(Cause::ErrantTransactions) if rebuildable => GRACE_MS,
         Some(Cause::ClaimPending | Cause::Unschedulable) => PENDING_MS,
         _ => 0,

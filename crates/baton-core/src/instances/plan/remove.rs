@@ -7,6 +7,8 @@ use crate::instances::{
     state::{Errant, Instance, Membership, State},
 };
 
+/// Number of retained claims up to which a replacement is not delayed.
+const RETAINED_FREELY: usize = 2;
 /// Time for which a fault that cannot pass by itself must last before the instance is replaced, in milliseconds.
 const CONFIRM_MS: u64 = 30_000;
 /// The same for a replica that lacks purged transactions. No failover is possible meanwhile.
@@ -44,9 +46,9 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let wait_ms = match fault.cause {
         Cause::ErrantTransactions if rebuildable => patient_ms,
         Cause::ReplicationFailed if instance.is_stale() => STALE_MS,
-        Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => CONFIRM_MS.min(patient_ms),
-        Cause::StartFailed if proven && current => CONFIRM_MS.min(patient_ms),
-        Cause::Unreachable if is_unstopped(instance) => HUNG_MS.min(patient_ms),
+        Cause::DataLost | Cause::ErrantTransactions | Cause::ReplicationFailed => confirmation_ms(state),
+        Cause::StartFailed if proven && current => confirmation_ms(state),
+        Cause::PodNotStopped => HUNG_MS.min(patient_ms),
         Cause::Unreachable if proven || instance.pod.is_some() => patient_ms,
         Cause::Unschedulable | Cause::ClaimPending | Cause::ContainerFailed if proven && current => patient_ms,
         _ if plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target)) => patient_ms,
@@ -54,15 +56,18 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     };
     // Another instance without data would have the same fault, unless the cause is its node or its copy of the data.
     let bound = instance.claim.as_ref().is_some_and(|claim| claim.bound);
-    let local = fault.cause == Cause::Unreachable
+    let local = matches!(fault.cause, Cause::Unreachable | Cause::PodNotStopped)
         || fault.cause == Cause::Unschedulable && bound
         || instance.report.as_ref().is_some_and(|it| it.has_data);
     (instance.had_data() || local) && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
 }
 
-/// Checks whether the server runs although its pod is deleted.
-fn is_unstopped(instance: &Instance) -> bool {
-    instance.is(Phase::Running) && instance.pod.as_ref().is_some_and(|pod| pod.deleting)
+/// Returns the time for which damage to the data must last. Each replacement retains a claim, so the time grows with
+/// their number, in case the damage recurs. It does not grow while writes depend on the replacement.
+fn confirmation_ms(state: &State) -> u64 {
+    let commits = state.primary().is_some_and(|primary| primary.writable && primary.acking >= primary.wait_count);
+    let surplus = if commits { state.retained.saturating_sub(RETAINED_FREELY) } else { 0 };
+    CONFIRM_MS.min(state.spec.replace_after_ms) << (2 * surplus.min(6))
 }
 
 /// Removes one leaving instance that the engine no longer depends on.
@@ -110,7 +115,9 @@ fn dispose_of_claim(instance: &Instance, plan: &Plan) -> Step {
     let redundant = is_redundant(instance);
     match plan.faults.get(&instance.number) {
         _ if !instance.had_data() => Step::DeleteClaim(instance.number),
-        _ if redundant && (instance.is_stale() || is_unstopped(instance)) => Step::DeleteClaim(instance.number),
+        _ if redundant && (instance.is_stale() || plan.has_fault(instance, Cause::PodNotStopped)) => {
+            Step::DeleteClaim(instance.number)
+        }
         None if redundant => Step::DeleteClaim(instance.number),
         None => Step::RetainClaim(instance.number, "its transactions could not be compared with the primary's".into()),
         Some(fault) => Step::RetainClaim(instance.number, format!("{}: {}", fault.cause, fault.message)),

@@ -24,7 +24,8 @@ pub(super) fn select(state: &State, nodes: &Nodes, plan: &mut Plan) {
     }
     let Some(crowded) = crowded(state, nodes).filter(|instance| !can_be_sent_back(nodes, instance)) else { return };
     plan.spreading_failed = additional(state).is_some_and(|new| is_misplaced(state, nodes, crowded, new, plan));
-    if !plan.spreading_failed && established(state).all(Instance::works) {
+    // A donor may lag, which must not end a move that has begun.
+    if !plan.spreading_failed && (additional(state).is_some() || established(state).all(Instance::works)) {
         plan.moving.insert(crowded.number);
     }
 }

@@ -45,7 +45,7 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
         return lost_on_mariadb(before, now);
     }
     let doubted = before.is_some_and(|before| before.setup.relay_log_in_doubt) && !returned;
-    if now.setup.relay_log_in_doubt && !doubted && !now.channels.is_empty() {
+    if now.setup.relay_log_in_doubt && !doubted {
         return true;
     }
     let Some(before) = before else { return now.total().is_empty() };
@@ -256,6 +256,19 @@ mod tests {
             seen.channels[0].received = Default::default();
         }));
         assert!(away(|seen| seen.identity.uuid = uuid(9)), "the server was restored from another server");
+    }
+
+    #[test]
+    fn instance_counts_as_having_lost_data_after_a_power_loss_even_without_its_channel() {
+        for has_channel in [true, false] {
+            let mut cluster = Cluster::primary_and_replicas(1);
+            let seen = &mut cluster.server("r1").observation;
+            seen.setup.relay_log_in_doubt = true;
+            seen.channels.truncate(usize::from(has_channel));
+            cluster.look_at("r1");
+            cluster.look_at("r1");
+            assert!(forgot(&cluster, "r1"));
+        }
     }
 
     /// A newly elected operator has not seen the server that had the address before.

@@ -69,6 +69,23 @@ fn replacement_stays_only_on_a_better_node() {
 }
 
 #[test]
+fn move_continues_while_its_donor_lags() {
+    let (mut state, mut nodes) = cluster(&["a", "b", "a"]);
+    add(&mut state, &mut nodes, "c");
+    state.instances[1].server.as_mut().unwrap().caught_up = false;
+    assert_eq!(plan_on(&state, &nodes).records[&4].membership, Membership::Pending);
+}
+
+#[test]
+fn architecture_is_required_only_while_a_node_has_it() {
+    let (state, mut nodes) = cluster(&["a"]);
+    nodes.all.values_mut().skip(1).for_each(|node| node.architecture = Some("arm64".to_owned()));
+    assert_eq!(nodes.architecture(&state.instances), Some("amd64"));
+    nodes.all.get_mut("a").unwrap().draining = true;
+    assert_eq!(nodes.architecture(&state.instances), None);
+}
+
+#[test]
 fn instance_of_a_drained_node_is_replaced_if_a_node_is_free_and_stays_until_then() {
     let (mut state, mut nodes) = cluster(&["a", "b", "c"]);
     strand(&mut state, &mut nodes);
@@ -136,7 +153,9 @@ fn prediction_names_what_a_loss_would_do() {
     assert_eq!(reasons(cluster(&["a", "b"])), ["TooFewInstances"; 2]);
     assert_eq!(reasons(cluster(&["a", "b", "unlisted"])), ["Spread", "ZoneUnknown"]);
     // Enough instances remain, but a failover would have to stop the semi-sync replica beside the primary.
-    assert_eq!(reasons(cluster(&["a", "a", "b", "b", "c"]))[0], "SharedNode");
+    let (mut state, nodes) = cluster(&["a", "a", "b", "b", "c"]);
+    state.instances[1].server.as_mut().unwrap().caught_up = false;
+    assert_eq!(reasons((state, nodes))[0], "SharedNode");
     let (mut state, nodes) = cluster(&["a", "b", "c"]);
     state.spec.acks = 0;
     assert_eq!(reasons((state, nodes)), ["Asynchronous"; 2]);

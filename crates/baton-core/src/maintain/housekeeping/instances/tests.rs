@@ -338,3 +338,39 @@ fn joining_or_leaving_instance_serves_no_reads() {
     let inputs = ReaderInputs { snapshot, topology: &Topology::of(snapshot), policy, quarantined: &[], moving: false };
     assert_eq!(readers(&inputs, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
 }
+
+#[test]
+fn relay_log_is_discarded_after_a_power_loss_only_if_the_primary_has_all_of_it() {
+    let action = |in_doubt: bool, received: u64| {
+        let mut fixture = Fixture::started(1);
+        fixture.seen("r1").setup.relay_log_in_doubt = in_doubt;
+        let channel = fixture.channel("r1");
+        (channel.heartbeats, channel.received) = (0, transactions(1, received));
+        fixture.action("r1")
+    };
+    assert_eq!([action(true, 100), action(true, 101), action(false, 100)], [Some(Action::DiscardRelayLog), None, None]);
+}
+
+#[test]
+fn restarted_primary_relies_on_its_own_volume_after_thirty_seconds() {
+    let silent: Change = |fixture| fixture.cluster.fail("r2", FailureKind::Refused);
+    let errant: Change = |fixture| fixture.add_errant("r2");
+    let ahead: Change = |fixture| {
+        fixture.seen("r2").executed = transactions(1, 101);
+        fixture.look();
+        fixture.cluster.fail("r2", FailureKind::Refused);
+    };
+    let other_volume: Change = |fixture| {
+        fixture.cluster.snapshot.ledger.written.as_mut().unwrap().uuids.insert(addr("p"), "other".to_owned());
+        fixture.cluster.fail("r2", FailureKind::Refused);
+    };
+    for (change, opens) in [(silent, true), (errant, true), (ahead, false), (other_volume, false)] {
+        let mut fixture = Fixture::started(2);
+        fixture.seen("p").settings.durable_commits = true;
+        fixture.persist().unwrap();
+        change(&mut fixture);
+        assert!(fixture.held(&[]).is_some());
+        fixture.cluster.advance(30_000);
+        assert_eq!(fixture.held(&[]).is_none(), opens);
+    }
+}
