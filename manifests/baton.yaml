@@ -3766,7 +3766,7 @@ spec:
                   retainedClaims:
                     description: |-
                       PersistentVolumeClaims of removed instances that may hold data which exists nowhere else. Inspect and delete
-                      them. Baton stops replacing instances while there are two.
+                      them. Baton deletes one that has no confirmed commit of its own within a week.
                     items:
                       description: The PersistentVolumeClaim of a removed instance.
                       properties:
@@ -6674,15 +6674,6 @@ spec:
             requests:
               cpu: 100m
               memory: 64Mi
-          volumeMounts:
-            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
-            - name: tmp
-              mountPath: /tmp
-      volumes:
-        - name: tmp
-          emptyDir:
-            medium: Memory
-            sizeLimit: 16Mi
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

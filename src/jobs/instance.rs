@@ -106,7 +106,7 @@ impl Settings {
     }
 }
 
-/// Runs the manager until SIGTERM or SIGINT. Problems with the image, the volume or the server are reported, and do not
+/// Runs the manager until SIGTERM, SIGINT or a request to stop. Problems with the image, the volume or the server are reported, and do not
 /// end the process.
 ///
 /// # Errors
@@ -132,6 +132,7 @@ pub(crate) async fn run(settings: Settings) -> io::Result<()> {
         never = Box::pin(operate(&manager, &mut server)) => match never {},
         _ = term.recv() => {}
         _ = interrupt.recv() => {}
+        () = manager.stop.notified() => {}
     }
     shutdown::stop(&manager, server).await;
     if manager.update(|state| state.marked)

@@ -980,9 +980,6 @@ spec:
               cpu: 100m
               memory: 64Mi
           volumeMounts:
-            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
-            - name: tmp
-              mountPath: /tmp
             - name: api-client-ca
               mountPath: /etc/baton/api-client-ca
               readOnly: true
@@ -993,10 +990,6 @@ spec:
               mountPath: /etc/baton/orchestrator-settings
               readOnly: true
       volumes:
-        - name: tmp
-          emptyDir:
-            medium: Memory
-            sizeLimit: 16Mi
         - name: api-client-ca
           secret:
             secretName: baton-api-clients

@@ -439,17 +439,10 @@ spec:
               cpu: 100m
               memory: 64Mi
           volumeMounts:
-            # The MySQL driver reads TLS certificates from files. This volume keeps them in memory.
-            - name: tmp
-              mountPath: /tmp
             - name: api-users
               mountPath: /etc/baton/api-users
               readOnly: true
       volumes:
-        - name: tmp
-          emptyDir:
-            medium: Memory
-            sizeLimit: 16Mi
         - name: api-users
           secret:
             secretName: baton-users

@@ -952,6 +952,17 @@ groups:
       description: Save the data that you need, then delete the PersistentVolumeClaim.
       runbook_url: docs/alerts.md#batonretainedclaims
       summary: "{{ $labels.cluster }}: Baton kept the volume of a removed instance, because it may hold data that exists nowhere else."
+  - alert: BatonNodeLossUnsafe
+    expr: max by (cluster) (baton_instances_crowded{domain="node"}) == 1
+    for: 30m
+    labels:
+      severity: warning
+    annotations:
+      description: >-
+        Add or uncordon a node that the pods can run on. Baton then moves an instance
+        there.
+      runbook_url: docs/alerts.md#batonnodelossunsafe
+      summary: "{{ $labels.cluster }}: Several instances share a node, and the loss of that node would stop writes."
   - alert: BatonCertificateExpiring
     expr: >-
       max by (cluster) (baton_instances_certificate_expiry_timestamp_seconds) -

@@ -3272,7 +3272,7 @@ spec:
                   retainedClaims:
                     description: |-
                       PersistentVolumeClaims of removed instances that may hold data which exists nowhere else. Inspect and delete
-                      them. Baton stops replacing instances while there are two.
+                      them. Baton deletes one that has no confirmed commit of its own within a week.
                     items:
                       description: The PersistentVolumeClaim of a removed instance.
                       properties:

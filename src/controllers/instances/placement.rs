@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use k8s_openapi::api::core::v1::{Node, PodSpec, PodTemplateSpec};
+use k8s_openapi::{
+    api::core::v1::{Node, PodSpec, PodTemplateSpec},
+    apimachinery::pkg::apis::meta::v1::Condition,
+};
 use tokio::time::Instant;
 
 use super::{nodes, observe::Observed, spec::Cluster};
@@ -97,4 +100,13 @@ pub(super) fn conditions(state: &State, nodes: &Nodes) -> Vec<DesiredCondition> 
     };
     let all = [(names::SURVIVES_NODE_LOSS, Domain::Node), (names::SURVIVES_ZONE_LOSS, Domain::Zone)];
     all.into_iter().filter(|_| state.spec.standalone).map(condition).collect()
+}
+
+/// Returns, for `node` and `zone`, 1 if the conditions say that writes depend on one that instances share.
+pub(super) fn crowded(conditions: &[Condition]) -> Vec<(&'static str, u64)> {
+    let value = |(type_, domain): (&str, &'static str)| {
+        let condition = conditions.iter().find(|it| it.type_ == type_ && it.status != Truth::Unknown.as_str())?;
+        Some((domain, u64::from(condition.reason.starts_with("Shared"))))
+    };
+    [(names::SURVIVES_NODE_LOSS, "node"), (names::SURVIVES_ZONE_LOSS, "zone")].into_iter().filter_map(value).collect()
 }

@@ -14,7 +14,7 @@ use super::{
     healing::Healing,
     nodes::Listed,
     observe::{self, Observed},
-    placement::Spreading,
+    placement::{self, Spreading},
     pod::PodBuilder,
     repairs::{self, Repairs},
     restore, role_labels,
@@ -216,7 +216,7 @@ impl InstanceController {
             Ok(revision) => Box::pin(self.admit(&cluster, settings, revision)).await.and(target),
             Err(_) => target,
         };
-        let reports = state::reports(&support.managers, &observed).await;
+        let reports = state::reports(&support.managers, &cluster, &observed).await;
         // The engine is read last, because a manager that does not respond delays its report.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
@@ -426,7 +426,8 @@ impl InstanceController {
         };
         let claims = observed.claims.values().map(|claim| &claim.state);
         let kept = claims.filter(|it| it.retained.is_some() && it.delete_after.is_none() && !it.claim.deleting);
-        NodeLossPredicted { cluster: &self.key, conditions: &cluster.status.conditions }.emit(&self.shared.metrics);
+        let crowded = placement::crowded(&cluster.status.conditions);
+        NodeLossPredicted { cluster: &self.key, crowded: &crowded }.emit(&self.shared.metrics);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         InstancesObserved {
             cluster: &self.key,

@@ -24,6 +24,7 @@ use crate::{
     core::{
         instances::{
             cause::{Cause, Problem},
+            nodes,
             protocol::METRICS_PORT,
             settings,
             state::{Revision, Spec},
@@ -111,7 +112,8 @@ impl Cluster {
 
     /// Checks whether the eviction of any one instance would stop writes.
     pub(super) fn needs_every_instance(&self) -> bool {
-        self.object.spec.has_only_instances() && self.spec.count <= self.acks() + 1
+        self.object.spec.has_only_instances()
+            && nodes::needs_every_instance(self.spec.count as usize, self.acks() as usize)
     }
 
     /// Returns the revision that the spec describes.

@@ -30,9 +30,11 @@ const AFTER_STATEFUL_SET: u32 = 100;
 /// Maximum number of instances that are considered, so that forged claims cannot exhaust the operator.
 const INSTANCES_MAX: usize = 64;
 
-/// Asks all managers for their reports at once.
-pub(super) async fn reports(managers: &Managers, observed: &Observed) -> BTreeMap<u32, Report> {
-    let pods = observed.pods.iter().filter_map(|(number, pod)| Some((*number, &pod.name, pod.state.address.as_ref()?)));
+/// Asks all managers for their reports at once. The pod of a removed instance can stay on a dead node, and is left out.
+pub(super) async fn reports(managers: &Managers, cluster: &Cluster, observed: &Observed) -> BTreeMap<u32, Report> {
+    let listed = |name: &String| cluster.status.instances.iter().any(|instance| instance.name == *name);
+    let pods = observed.pods.iter().filter(|(_, pod)| !pod.state.deleting || listed(&pod.name));
+    let pods = pods.filter_map(|(number, pod)| Some((*number, &pod.name, pod.state.address.as_ref()?)));
     let requests = pods.take(INSTANCES_MAX).map(|(number, pod, address)| async move {
         let report = managers.report(address).await;
         Some((

@@ -36,7 +36,7 @@ use crate::{
             cause::{Cause, Problem},
             nodes::Nodes,
             plan::{Step, size_for_new_claim},
-            protocol::{self, Accounts, CloneRequest, Initialize, Report},
+            protocol::{self, Accounts, CloneRequest, Initialize, Phase, Report},
             state::{Instance, State},
         },
         model::id::ServerAddr,
@@ -213,7 +213,13 @@ impl Executor<'_> {
             admission::check(&self.api(), &self.builder(self.revision(number))?.instance(number)).await?;
             self.check_leadership()?;
         }
-        Ok(self.delete::<Pod, _>(self.observed.pods.get(&number)).await?)
+        self.delete::<Pod, _>(self.observed.pods.get(&number)).await?;
+        // Under a hung kubelet, the server of a removed instance would stay a replica that Baton cannot account for.
+        let removed = self.revision(number).is_none() && self.instance(number).is_some_and(|it| it.is(Phase::Running));
+        if removed && let Err(error) = self.send(number, protocol::STOP, &()).await {
+            tracing::debug!(%error, "failed to stop the server of a removed instance");
+        }
+        Ok(())
     }
 
     fn check_leadership(&self) -> Result<(), Failure> {

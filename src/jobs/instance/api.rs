@@ -55,6 +55,7 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
         .route(protocol::ACCOUNTS, post(change_accounts))
         .route(protocol::PURGE, post(purge))
         .route(protocol::REPAIR, post(start_repair))
+        .route(protocol::STOP, post(stop))
         .route(protocol::EXPORT, post(export))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(manager)
@@ -71,6 +72,12 @@ async fn ready(State(manager): Shared) -> StatusCode {
 
 async fn report(State(manager): Shared) -> Reply {
     Ok(Json(status::report(&manager).await))
+}
+
+async fn stop(State(manager): Shared) -> Reply {
+    let report = status::report(&manager).await;
+    manager.stop.notify_one();
+    Ok(Json(report))
 }
 
 async fn bootstrap(manager: Shared, body: Bytes) -> Reply {

@@ -49,6 +49,8 @@ pub(super) struct Manager {
     pub(super) repairs: AsyncMutex<repair::History>,
     /// Signal to kill the running server and to start it again.
     pub(super) restart: Notify,
+    /// Signal to shut down.
+    pub(super) stop: Notify,
     /// The session for short queries.
     session: KeptSession,
     state: Mutex<State>,
@@ -121,6 +123,7 @@ impl Manager {
             progress: Progress::default(),
             repairs: AsyncMutex::default(),
             restart: Notify::new(),
+            stop: Notify::new(),
             session: KeptSession::default(),
             state: Mutex::new(state),
         })

@@ -1,10 +1,8 @@
 //! Telemetry events for the servers that Baton runs.
 
 use baton_core::instances::protocol::{Notice, Volume};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    api::mysql_cluster::instances::names,
     core::model::id::ClusterKey,
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
@@ -58,21 +56,17 @@ impl Event for InstancesObserved<'_> {
     }
 }
 
-/// The instance controller has updated the conditions about the loss of a node or zone. Emitting this event sets gauges.
+/// The instance controller has predicted the effect of the loss of a node or zone. Emitting this event sets gauges.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NodeLossPredicted<'a> {
     pub(crate) cluster: &'a ClusterKey,
-    pub(crate) conditions: &'a [Condition],
+    /// For `node` and `zone`: 1 if writes depend on one that instances share.
+    pub(crate) crowded: &'a [(&'a str, u64)],
 }
 
 impl Event for NodeLossPredicted<'_> {
     fn emit(&self, metrics: &Metrics) {
-        let exposed = |(type_, domain): (&str, &'static str)| {
-            let condition = self.conditions.iter().find(|it| it.type_ == type_ && it.status != "Unknown")?;
-            Some((domain, u64::from(condition.reason.starts_with("Shared"))))
-        };
-        let all = [(names::SURVIVES_NODE_LOSS, "node"), (names::SURVIVES_ZONE_LOSS, "zone")];
-        metrics.instances.set_crowded(self.cluster, &Vec::from_iter(all.into_iter().filter_map(exposed)));
+        metrics.instances.set_crowded(self.cluster, self.crowded);
     }
 }
 

@@ -221,7 +221,7 @@ fn instances(of: &str) -> Vec<Panel> {
         title,
         description,
         kind,
-        size: (8, 4),
+        size: (6, 4),
         queries: vec![(query, "")],
     };
     let lines = |title, description, unit, queries| Panel {
@@ -244,6 +244,12 @@ fn instances(of: &str) -> Vec<Panel> {
             "PersistentVolumeClaims of removed instances that wait for inspection.",
             Kind::ProblemCount,
             format!("max(baton_instances_retained_claims{of})"),
+        ),
+        number(
+            "Shared node or zone",
+            "1 if several instances share a node or zone whose loss would stop writes.",
+            Kind::ProblemCount,
+            format!("max(baton_instances_crowded{of})"),
         ),
         number(
             "Certificate days left",

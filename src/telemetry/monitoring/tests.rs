@@ -19,7 +19,7 @@ use crate::{
         event::{
             Event,
             backups::{BackupsObserved, RestoreEstimated},
-            instances::{InstanceSample, InstanceStep, InstancesObserved},
+            instances::{InstanceSample, InstanceStep, InstancesObserved, NodeLossPredicted},
         },
         metrics::{Metrics, WriteOutcome},
     },
@@ -55,6 +55,7 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
         instances: &[sample],
     };
     observed.emit(&metrics);
+    NodeLossPredicted { cluster: &cluster, crowded: &[("node", 1)] }.emit(&metrics);
     let (backup_problem, archive_problem) = (Some("NoBackup"), Some("Gap"));
     BackupsObserved { cluster: &cluster, backup_problem, archive_problem, newest_backup_s: Some(9), lag_s: Some(1) }
         .emit(&metrics);

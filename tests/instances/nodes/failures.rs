@@ -103,7 +103,7 @@ fn lost_volumes_and_a_hung_kubelet_are_healed() {
     worker("hang", &[&node]);
     assert!(cluster.problem(&hung, "PodNotStopped").contains("kubelet"));
     cluster.wait("the replacement", |object| holds(object, "UpToDate") && !cluster.instances().contains(&hung));
-    worker("heal", &[&node]);
     cluster.settle();
+    worker("heal", &[&node]);
     cluster.assert_no_row_is_lost();
 }

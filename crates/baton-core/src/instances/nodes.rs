@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::state::{Instance, Spec};
+use super::state::Instance;
 
 /// The planner's knowledge of the nodes.
 #[derive(Debug, Clone, Default)]
@@ -92,8 +92,8 @@ impl Nodes {
     }
 }
 
-/// Checks whether the eviction of any one instance would stop writes.
+/// Checks whether the eviction of any one of `count` instances would stop commits that wait for `acks` ACKs.
 #[must_use]
-pub fn needs_every_instance(spec: &Spec) -> bool {
-    spec.standalone && spec.count <= spec.acks + 1
+pub fn needs_every_instance(count: usize, acks: usize) -> bool {
+    count <= acks + 1
 }

@@ -46,6 +46,9 @@ pub const PURGE: &str = "/purge";
 /// is incomplete, because the server is not queried for it.
 #[doc(hidden)]
 pub const REPAIR: &str = "/repair";
+/// `POST`: shuts the server down and ends the manager, as `SIGTERM` does. The kubelet of a deleted pod may hang.
+#[doc(hidden)]
+pub const STOP: &str = "/stop";
 /// `POST` with [`Export`]: exports errant transactions to the volume. Returns an [`ExportState`].
 pub const EXPORT: &str = "/export";
 

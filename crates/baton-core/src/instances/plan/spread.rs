@@ -53,6 +53,10 @@ fn free<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a String
     available(state, nodes).filter(move |(name, _)| !used.contains(name.as_str()))
 }
 
+fn has_no_spare(state: &State) -> bool {
+    state.spec.standalone && needs_every_instance(state.spec.count, state.spec.acks)
+}
+
 fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
     let has_node = available(state, nodes).next().is_some();
     match stranded_on(nodes, instance, plan) {
@@ -62,7 +66,7 @@ fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) ->
             free(state, nodes).next().is_some() || gone && has_node
         }
         // The disruption budget refuses the eviction of such an instance.
-        None => has_node && needs_every_instance(&state.spec) && nodes.node_of(instance).is_some_and(|it| it.draining),
+        None => has_node && has_no_spare(state) && nodes.node_of(instance).is_some_and(|it| it.draining),
     }
 }
 
@@ -118,7 +122,7 @@ pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let idle = plan.steps.is_empty() && state.switchover == Switchover::Idle && state.is_writable();
     let due = |instance: &&Instance| can_be_sent_back(nodes, instance) && nodes.spreads && complete && idle;
     let Some(instance) = crowded(state, nodes).filter(due) else { return };
-    if needs_every_instance(&state.spec) {
+    if has_no_spare(state) {
         // A restart would stop writes, so the next plan replaces the instance.
         plan.sent_back = Some(instance.number);
     } else if state.can_spare(instance) {
@@ -127,7 +131,7 @@ pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
     }
 }
 
-/// Removes the instances that cannot get their data where they are. Their claims are empty, so no waiting can pay.
+/// Removes the instances that cannot get their data where they are. Their claims are empty, so nothing is lost.
 pub(super) fn abandon(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let architecture = nodes.architecture(&state.instances);
     for instance in state.active().filter(|instance| !instance.had_data()) {
