@@ -84,7 +84,9 @@ add() {
 # used_volumes: prints the mount points of the volumes that the worker's pods use.
 used_volumes() { inside findmnt --raw --noheadings --types xfs --output TARGET | sed -nE "s|^/var/lib/kubelet/.*/(pvc-[^/]+)\$|$volumes/\1|p" | sort -u; }
 
+# shellcheck disable=SC2317  # called by wait_until
 holder_ended() { ! in_cluster test -d "/proc/$1"; }
+# shellcheck disable=SC2317  # called by wait_until
 detached() { ! grep -qsFx "$1.img" /sys/block/loop*/loop/backing_file; }
 
 # remount VOLUME: mounts a file system again that was shut down, which replays its log. The provisioner may have removed it.
@@ -145,8 +147,12 @@ heal() {
 execute() {
   use_worker "$2"
   case $1 in
-    add | remove | heal) "$1" ;;
-    power-on | power-off | shut-down) "${1/-/_}" ;;
+    add) add ;;
+    remove) remove ;;
+    heal) heal ;;
+    power-on) power_on ;;
+    power-off) power_off ;;
+    shut-down) shut_down ;;
     drain) kubectl drain "$worker" --ignore-daemonsets --timeout=280s ;;
     partition) drop '' '' ;;
     cut-api) drop 'tcp sport 6443' 'tcp dport 6443' ;;

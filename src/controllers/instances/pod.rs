@@ -6,7 +6,10 @@ use k8s_openapi::{
         ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity, PodSpec,
         PodTemplateSpec, Probe, Volume, WeightedPodAffinityTerm,
     },
-    apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
+    apimachinery::pkg::{
+        apis::meta::v1::{LabelSelectorRequirement, ObjectMeta},
+        util::intstr::IntOrString,
+    },
 };
 use serde_json::json;
 
@@ -14,7 +17,10 @@ use super::{InstanceSettings, containers, members, objects, restore, spec::Clust
 use crate::{
     api::{
         LABEL_CLUSTER, LABEL_ON_DELETION,
-        mysql_cluster::instances::{names, status::RevisionStatus},
+        mysql_cluster::instances::{
+            names,
+            status::{Membership, RevisionStatus},
+        },
     },
     core::instances::{
         cause::{Cause, Problem},
@@ -139,12 +145,19 @@ impl<'a> PodBuilder<'a> {
         spec
     }
 
-    /// Prefers a zone and a node that no other instance runs in.
+    /// Prefers a zone and a node that no other instance runs in. One that is being removed does not count.
     fn spread(&self) -> PodAntiAffinity {
+        let staying = self.cluster.status.instances.iter().filter(|it| it.membership != Membership::Leaving);
+        let staying: Vec<_> = staying.map(|instance| instance.name.clone()).collect();
+        let mut selector = members::selector(&self.cluster.object).unwrap_or_default();
+        if !staying.is_empty() {
+            let (key, operator) = (names::LABEL_INSTANCE.to_owned(), "In".to_owned());
+            selector.match_expressions = Some(vec![LabelSelectorRequirement { key, operator, values: Some(staying) }]);
+        }
         let term = |key: &str| WeightedPodAffinityTerm {
             weight: 100,
             pod_affinity_term: PodAffinityTerm {
-                label_selector: members::selector(&self.cluster.object),
+                label_selector: Some(selector.clone()),
                 topology_key: key.to_owned(),
                 ..PodAffinityTerm::default()
             },

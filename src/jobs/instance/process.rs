@@ -29,6 +29,8 @@ use crate::core::instances::cause::Problem;
 const LINE_MAX: u64 = 16 * 1024;
 /// Time to wait for the rest of the log after the process has exited.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time without input or output after which a shutdown counts as hung. A slow one keeps flushing pages.
+const IDLE: Duration = Duration::from_secs(30);
 /// Interval between attempts to connect to a starting server.
 const POLL: Duration = Duration::from_millis(50);
 /// Errors with which a server refuses an account: host not allowed, access denied, and plugin not loaded.
@@ -82,6 +84,26 @@ fn oom_kills() -> Option<u64> {
     let files = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
     let text = files.into_iter().find_map(|path| fs::read_to_string(path).ok())?;
     text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+}
+
+/// Returns the counters of the bytes that a process has read from and written to storage.
+fn transferred(pid: Pid) -> Option<Vec<String>> {
+    let text = fs::read_to_string(format!("/proc/{}/io", pid.as_raw_nonzero())).ok()?;
+    let counts = |line: &&str| ["wchar", "read_bytes", "write_bytes"].iter().any(|name| line.starts_with(name));
+    Some(text.lines().filter(counts).map(str::to_owned).collect())
+}
+
+/// Returns once `counters` have not changed for [`IDLE`], and never if they cannot be read.
+async fn idle<T: PartialEq>(counters: impl Fn() -> Option<T>) {
+    let mut before = counters();
+    loop {
+        sleep(IDLE).await;
+        let now = counters();
+        if now.is_some() && now == before {
+            return tracing::warn!("mysqld neither reads nor writes during its shutdown; killing it");
+        }
+        before = now;
+    }
 }
 
 /// Builds a `mysqld` command that reads no other option file than `option_file`.
@@ -142,12 +164,16 @@ impl Mysqld {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Shuts the server down cleanly, and kills it if that takes longer than `limit`. Returns whether the shutdown was
+    /// Shuts the server down cleanly, and kills it if that hangs or takes longer than `limit`. Returns whether the shutdown was
     /// clean. The caller must make sure that no commit waits for an ACK (M1).
     pub(super) async fn shut_down(&mut self, limit: Duration) -> bool {
         let pid = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
         let signaled = pid.is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
-        let clean = signaled && timeout(limit, self.exited()).await.is_ok_and(|exit| exit.code() == Some(0));
+        let clean = signaled
+            && tokio::select! {
+                exit = timeout(limit, self.exited()) => exit.is_ok_and(|exit| exit.code() == Some(0)),
+                () = idle(|| transferred(pid?)) => false,
+            };
         self.kill().await;
         clean
     }
@@ -190,6 +216,14 @@ fn copy_log(log: PipeReader, errors: &Mutex<Errors>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn shutdown_counts_as_hung_only_after_the_counters_stop() {
+        let began = tokio::time::Instant::now();
+        idle(|| Some(began.elapsed().as_secs().min(100))).await;
+        assert_eq!(began.elapsed().as_secs(), 150);
+        assert!(timeout(10 * IDLE, idle(|| None::<u64>)).await.is_err());
+    }
 
     #[test]
     fn signal_comes_with_its_likely_cause() {

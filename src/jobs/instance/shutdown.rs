@@ -67,6 +67,10 @@ async fn prepare(manager: &Manager) -> Result<(), SqlError> {
     let alone = Role::read(manager).await.is_ok_and(|role| !role.has_replicas && !role.has_channel);
     let followed = alone && (followed || archiver(manager).await.0);
     fence(manager).await?;
+    if Role::read(manager).await.is_ok_and(|role| role.has_channel) {
+        // A former primary may still have this on. Its applier would wait for ACKs (M10), and hold up the shutdown.
+        drop(within(STEP, manager.query("SET GLOBAL rpl_semi_sync_source_enabled = OFF")).await);
+    }
     if !followed {
         return Ok(());
     }
