@@ -16,7 +16,7 @@ fn scaling_keeps_the_primary_and_never_reuses_a_number() {
         assert_eq!(cluster.instances(), numbers.iter().map(|number| format!("shop-{number}")).collect());
         cluster.wait_for_no_other_claims();
         cluster.wait("the durability", |object| holds(object, "Durable") == (count > 1));
-        cluster.wait_equal("the disruption budget", &json!(count - 1), || {
+        cluster.wait_equal("the disruption budget", &json!((count - 1).max(1)), || {
             cluster.get("poddisruptionbudgets", "shop").unwrap()["spec"]["minAvailable"].clone()
         });
         let scale = ["get", "mysqlcluster", "shop", "--subresource=scale", "--output=jsonpath={.status.replicas}"];
