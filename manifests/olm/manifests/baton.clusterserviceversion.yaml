@@ -489,9 +489,6 @@ spec:
                     drop:
                     - ALL
                   readOnlyRootFilesystem: true
-                volumeMounts:
-                - mountPath: /tmp
-                  name: tmp
               enableServiceLinks: false
               securityContext:
                 runAsNonRoot: true
@@ -499,11 +496,6 @@ spec:
                   type: RuntimeDefault
               serviceAccountName: baton
               terminationGracePeriodSeconds: 40
-              volumes:
-              - emptyDir:
-                  medium: Memory
-                  sizeLimit: 16Mi
-                name: tmp
       permissions:
       - rules:
         - apiGroups:
