@@ -145,7 +145,8 @@ impl Executor<'_> {
         let no_quota =
             problem.is_some_and(|it| it.reason == Cause::QuotaExceeded.to_string() && it.message.contains("Claim"));
         for number in retained::expired(self.observed, no_quota, Timestamp::now()) {
-            if self.state.is_writable() || no_quota {
+            if !self.state.spec.paused && (self.state.is_writable() || no_quota) {
+                self.check_leadership()?;
                 self.delete::<PersistentVolumeClaim, _>(self.observed.claims.get(&number)).await?;
                 self.announce(&Step::DeleteClaim(number));
             }
