@@ -9,6 +9,7 @@
 
 mod accounts;
 mod admission;
+pub(super) mod architecture;
 mod binary_logs;
 pub(super) mod certificates;
 mod claims;

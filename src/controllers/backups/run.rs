@@ -26,7 +26,7 @@ use crate::{
         plan::Target,
         protocol::{ASSIGN, Assignment, BackupResult},
     },
-    controllers::instances::{manager::Managers, observe::pod_problem},
+    controllers::instances::{architecture, manager::Managers, observe::pod_problem},
     core::model::id::ServerAddr,
     k8s::{
         cache::{get_with_spec, list_selected},
@@ -156,7 +156,7 @@ async fn start(
             "a server is joining or being rebuilt".to_owned()
         }
         Ok(context) => {
-            let job = context.builder.job(backup, test_only, &context.assignment.sources, Timestamp::now());
+            let job = Box::pin(job(&jobs.clone().into_client(), backup, test_only, context)).await?;
             match Box::pin(call("create the backup's Job", jobs.create(&PostParams::default(), &job))).await {
                 Ok(_) => return Ok((BackupPhase::Running, "starting the Job".to_owned())),
                 Err(error) if error.is_refusal() && !error.is_already_exists() => error.to_string(),
@@ -169,6 +169,25 @@ async fn start(
         true => (BackupPhase::Failed, format!("the backup could not start within spec.timeout: {why}")),
         false => (BackupPhase::Pending, format!("waiting: {why}")),
     })
+}
+
+/// Builds the Job for a node on which it can clone the cluster.
+async fn job(
+    client: &Client,
+    backup: &MysqlBackup,
+    test_only: Option<&Target>,
+    context: &Context<'_>,
+) -> Result<Job, CallError> {
+    let mut job = context.builder.job(backup, test_only, &context.assignment.sources, Timestamp::now());
+    let cluster = context.builder.cluster;
+    if test_only.is_none()
+        && cluster.spec.instances.is_some()
+        && let Some(found) =
+            architecture::of_cluster(client, &backup.namespace().unwrap_or_default(), &cluster.name_any()).await?
+    {
+        architecture::require(job.spec.get_or_insert_default().template.spec.get_or_insert_default(), &found);
+    }
+    Ok(job)
 }
 
 /// Returns the phase and the message, and adds the Job's result to `status`.

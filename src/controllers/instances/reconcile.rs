@@ -197,7 +197,10 @@ impl InstanceController {
     async fn support(&mut self, cluster: &Cluster) -> Result<Support, Failure> {
         match self.support.take().filter(|support| support.is_current(cluster)) {
             Some(support) => Ok(support),
-            None => Box::pin(Support::ensure(&self.shared.low_priority_client, cluster)).await,
+            None => {
+                super::steps::check_leadership(&self.shared)?;
+                Box::pin(Support::ensure(&self.shared.low_priority_client, cluster)).await
+            }
         }
     }
 

@@ -18,9 +18,8 @@ use serde_json::{Value, json};
 use super::{
     InstanceSettings,
     accounts::Generated,
-    admission, init_sql,
+    admission, architecture, init_sql,
     manager::Managers,
-    nodes::LABEL_ARCHITECTURE,
     objects,
     observe::{Found, Observed},
     pod::PodBuilder,
@@ -69,6 +68,14 @@ impl From<CallError> for Failure {
             () => Problem::new(Cause::RequestRejected, message).into(),
         }
     }
+}
+
+/// Fails if this operator replica has lost the Lease since the reconciliation began.
+pub(super) fn check_leadership(shared: &Shared) -> Result<(), Failure> {
+    if !shared.leads() {
+        return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
+    }
+    Ok(())
 }
 
 /// Everything that the steps of one plan need.
@@ -156,9 +163,10 @@ impl Executor<'_> {
     }
 
     /// Makes the cluster the owner of its restored pods. A backup tool may still be filling their volumes.
-    async fn adopt_pods(&self) -> Result<(), CallError> {
+    async fn adopt_pods(&self) -> Result<(), Failure> {
         let (api, params) = (self.api::<Pod>(), PatchParams::default());
         for pod in self.observed.orphans.iter().filter_map(|number| self.observed.pods.get(number)) {
+            self.check_leadership()?;
             let owners = [owned_by(&self.cluster.key, &self.cluster.uid)];
             let patch = Patch::Merge(json!({ "metadata": { "uid": pod.uid, "ownerReferences": owners } }));
             Box::pin(call("adopt a pod", api.patch_metadata(&pod.name, &params, &patch))).await?;
@@ -202,8 +210,7 @@ impl Executor<'_> {
     async fn create_pod(&self, number: u32) -> Result<(), Failure> {
         let mut pod = self.builder(self.revision(number))?.instance(number);
         if let Some(architecture) = self.nodes.architecture(&self.state.instances) {
-            let selector = pod.spec.get_or_insert_default().node_selector.get_or_insert_default();
-            selector.entry(LABEL_ARCHITECTURE.to_owned()).or_insert_with(|| architecture.to_owned());
+            architecture::require(pod.spec.get_or_insert_default(), architecture);
         }
         Ok(self.create("create a pod", &pod).await?)
     }
@@ -224,10 +231,7 @@ impl Executor<'_> {
     }
 
     fn check_leadership(&self) -> Result<(), Failure> {
-        if !self.shared.leads() {
-            return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
-        }
-        Ok(())
+        check_leadership(self.shared)
     }
 
     /// Creates the first server, from the repository if the spec names one.
