@@ -69,6 +69,9 @@ fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Opt
     let acks = state.spec.acks;
     let has_primary = lost.iter().any(|instance| instance.is_primary());
     let semi_sync = lost.iter().filter(|it| !it.is_primary() && it.server.as_ref().is_some_and(|it| it.listed)).count();
+    // A failover cannot stop these either, wherever they run.
+    let is_down = |it: &&Instance| it.server.as_ref().is_some_and(|it| it.listed && !it.primary && !it.responds);
+    let down = state.instances.iter().filter(is_down).filter(|it| lost.iter().all(|lost| lost.number != it.number));
     let waits = acks > 0 && state.primary().is_some_and(|primary| primary.wait_count >= acks);
     Some(match () {
         () if left <= acks && lost.len() == 1 => (
@@ -90,6 +93,10 @@ fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Opt
         () if has_primary && semi_sync >= acks => (
             "SharedZone",
             "would stop writes, because only they may have the last commits; set spec.durability.zones to 2",
+        ),
+        () if has_primary && acks > 0 && semi_sync + down.count() >= acks => (
+            "SemiSyncReplicaDown",
+            "would stop writes, because a semi-sync replica that may have the last commits does not respond; see FailoverReady",
         ),
         () => return None,
     })

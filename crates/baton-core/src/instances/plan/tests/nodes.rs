@@ -156,6 +156,10 @@ fn prediction_names_what_a_loss_would_do() {
     let (mut state, nodes) = cluster(&["a", "a", "b", "b", "c"]);
     state.instances[1].server.as_mut().unwrap().caught_up = false;
     assert_eq!(reasons((state, nodes))[0], "SharedNode");
+    let (mut state, nodes) = cluster(&["a", "b", "c", "unlisted"]);
+    let replica = state.instances[3].server.as_mut().unwrap();
+    (replica.listed, replica.responds) = (true, false);
+    assert_eq!(reasons((state, nodes))[0], "SemiSyncReplicaDown");
     let (mut state, nodes) = cluster(&["a", "b", "c"]);
     state.spec.acks = 0;
     assert_eq!(reasons((state, nodes)), ["Asynchronous"; 2]);
