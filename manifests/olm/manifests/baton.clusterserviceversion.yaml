@@ -378,6 +378,12 @@ spec:
           - get
           - list
           - watch
+        - apiGroups:
+          - discovery.k8s.io
+          resources:
+          - endpointslices/restricted
+          verbs:
+          - create
         serviceAccountName: baton
       deployments:
       - label:

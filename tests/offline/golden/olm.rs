@@ -24,6 +24,11 @@ const ANNOTATIONS: [(&str, &str); 6] = [
     ("channel.default.v1", "candidate"),
 ];
 
+/// Returns the rule that the chart adds only on OpenShift, where most bundles are installed.
+fn openshift_rule() -> Value {
+    json!({ "apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices/restricted"], "verbs": ["create"] })
+}
+
 /// Parses the objects in a YAML file.
 fn objects(file: &str) -> Vec<Value> {
     page(file).split("\n---\n").map(|text| serde_saphyr::from_str(text).unwrap()).collect()
@@ -76,12 +81,12 @@ fn without_fixed_ids(mut spec: Value) -> Value {
     spec
 }
 
-/// Returns the rules of the roles in `names`, as OLM permissions of the operator's service account.
-fn permissions(chart: &[Value], names: &[&str]) -> Value {
+/// Returns the rules of the roles in `names`, followed by `more`, as OLM permissions of the operator's service account.
+fn permissions(chart: &[Value], names: &[&str], more: Option<Value>) -> Value {
     let is_role =
         |object: &&Value| names.iter().any(|name| object["metadata"]["name"] == *name) && object["rules"].is_array();
     let rules = chart.iter().filter(is_role).flat_map(|role| role["rules"].as_array().unwrap().clone());
-    json!([{ "serviceAccountName": "baton", "rules": rules.collect::<Vec<_>>() }])
+    json!([{ "serviceAccountName": "baton", "rules": rules.chain(more).collect::<Vec<_>>() }])
 }
 
 fn version(chart: &[Value]) -> Value {
@@ -130,8 +135,8 @@ fn version(chart: &[Value]) -> Value {
             "install": {
                 "strategy": "deployment",
                 "spec": {
-                    "clusterPermissions": permissions(chart, &["baton", "baton-nodes"]),
-                    "permissions": permissions(chart, &["baton-lease"]),
+                    "clusterPermissions": permissions(chart, &["baton", "baton-nodes"], Some(openshift_rule())),
+                    "permissions": permissions(chart, &["baton-lease"], None),
                     "deployments": [{
                         "name": "baton",
                         "label": of_the_manager(deployment.clone())["metadata"]["labels"],
@@ -170,7 +175,7 @@ fn the_bundle_leaves_the_uid_to_the_platform() {
     assert!(page("dev/images/baton/Dockerfile").contains("\nUSER 65532:65532\n"));
 }
 
-/// The bundle must request exactly the rules that the chart binds to the operator's service account.
+/// The bundle must request exactly the rules that the chart binds to the operator's service account on OpenShift.
 #[test]
 fn bundle_requests_the_same_permissions_as_the_chart() {
     let chart = chart();
@@ -182,7 +187,7 @@ fn bundle_requests_the_same_permissions_as_the_chart() {
     let is_bound =
         |role: &&Value| roles.iter().any(|one| one["kind"] == role["kind"] && one["name"] == role["metadata"]["name"]);
     let given = chart.iter().filter(is_bound).flat_map(|role| role["rules"].as_array().unwrap());
-    let mut given: Vec<_> = given.map(Value::to_string).collect();
+    let mut given: Vec<_> = given.map(Value::to_string).chain([openshift_rule().to_string()]).collect();
     let bundle = bundle();
     let version = bundle.iter().find(|object| object["kind"] == "ClusterServiceVersion").unwrap();
     let parts = ["permissions", "clusterPermissions"].map(|part| &version["spec"]["install"]["spec"][part]);
