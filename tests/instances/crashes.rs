@@ -46,15 +46,7 @@ fn primary_with_unconfirmed_transactions(cluster: &Cluster) {
 
 fn interrupted_clones(cluster: &Cluster) {
     cluster.case("the recipient dies in a clone");
-    let rows = "INSERT INTO app.ballast (filler) SELECT REPEAT(RANDOM_BYTES(1024), 1024) \
-                FROM information_schema.COLLATIONS LIMIT 8;";
-    let table = "CREATE TABLE app.ballast (id SERIAL, filler LONGBLOB);";
-    cluster.sql(&cluster.primary(), &format!("{table} {}", rows.repeat(2)));
-    let recipient = "shop-4";
-    cluster.scale(4);
-    cluster.wait("the new instance", |object| object["status"]["rollout"]["count"] == 4);
-    // No clone starts while the cluster is paused. The new instance needs several seconds before it could.
-    cluster.patch(&json!({ "paused": true }));
+    let recipient = add_paused_recipient(cluster);
     let first = start_slow_clone(cluster, recipient);
     cluster.patch(&json!({ "paused": true }));
     cluster.signal("KILL", recipient, "mysqld");
@@ -83,9 +75,22 @@ fn interrupted_clones(cluster: &Cluster) {
     cluster.assert_everywhere("SELECT COUNT(*) FROM app.ballast", "16");
 }
 
+/// Stores 16 MiB, adds a fourth instance, pauses the cluster before that is cloned, and returns its name.
+pub fn add_paused_recipient(cluster: &Cluster) -> &'static str {
+    let rows = "INSERT INTO app.ballast (filler) SELECT REPEAT(RANDOM_BYTES(1024), 1024) \
+                FROM information_schema.COLLATIONS LIMIT 8;";
+    let table = "CREATE TABLE app.ballast (id SERIAL, filler LONGBLOB);";
+    cluster.sql(&cluster.primary(), &format!("{table} {}", rows.repeat(2)));
+    cluster.scale(4);
+    cluster.wait("the new instance", |object| object["status"]["rollout"]["count"] == 4);
+    // No clone starts while the cluster is paused. The new instance needs several seconds before it could.
+    cluster.patch(&json!({ "paused": true }));
+    "shop-4"
+}
+
 /// Limits the recipient of a paused cluster to 1 MiB/s, resumes the cluster, and returns the address of the donor once
 /// data arrives.
-fn start_slow_clone(cluster: &Cluster, recipient: &str) -> String {
+pub fn start_slow_clone(cluster: &Cluster, recipient: &str) -> String {
     until("the scratch server", || cluster.try_scratch_sql(recipient, "SET GLOBAL clone_max_data_bandwidth = 1"));
     cluster.patch(&json!({ "paused": false }));
     let copying = "SELECT @@clone_valid_donor_list FROM performance_schema.clone_progress \

@@ -72,3 +72,80 @@ pub(super) fn expired(observed: &Observed, quota_exceeded: bool, now: Timestamp)
     let due = expiring.into_iter().enumerate().filter(|(index, (at, _))| *index < surplus || *at <= now);
     due.map(|(_, (_, number))| number).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{
+        super::{claims, objects, observe::Found, spec::tests::cluster},
+        *,
+    };
+    use crate::{
+        controllers::failover::records::translate::{cause_of, status_of},
+        core::{
+            failover::recovery::Phase,
+            instances::{
+                cause::Cause,
+                state::{Membership, Record},
+            },
+            testing::record::recovery,
+        },
+    };
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    /// Returns retained claims, numbered from 1, that expire at these seconds.
+    fn retained(expiries: &[Option<i64>]) -> Observed {
+        let claim = |expiry: &Option<i64>| {
+            let mut annotations = json!({ objects::ANNOTATION_RETAINED: "unreachable" });
+            expiry.inspect(|second| annotations[objects::ANNOTATION_DELETE_AFTER] = json!(at(*second).to_string()));
+            let claim = serde_json::from_value(json!({ "metadata": { "annotations": annotations } })).unwrap();
+            Found { name: String::new(), uid: String::new(), state: claims::state(&claim, at(0)) }
+        };
+        Observed { claims: (1..).zip(expiries.iter().map(claim)).collect(), ..Observed::default() }
+    }
+
+    #[test]
+    fn claims_go_when_due_or_surplus_and_never_without_an_expiry() {
+        let observed = retained(&[None, Some(30), Some(10), Some(20)]);
+        assert_eq!(expired(&observed, false, at(0)), [3]);
+        assert_eq!(expired(&observed, false, at(20)), [3, 4]);
+        assert_eq!(expired(&observed, true, at(0)), [3, 4, 2]);
+    }
+
+    #[test]
+    fn only_a_failover_that_proves_it_lost_nothing() {
+        let mut record = recovery(1, "operator", &"192.0.2.1:3306".parse().unwrap());
+        assert!(lost_nothing(&record), "no other server was promoted");
+        (record.phase, record.lost) = (Phase::Succeeded, Some(Loss::None));
+        assert!(!lost_nothing(&record), "the old primary did not use semi-sync");
+    }
+
+    #[test]
+    fn each_epoch_since_the_fault_needs_its_record() {
+        let record = |epoch: u64, began_s: u64| {
+            let mut record = recovery(epoch, "operator", &"192.0.2.1:3306".parse().unwrap());
+            record.began_ms = Some(began_s * 1000);
+            let spec = json!({ "clusterName": "shop", "cause": cause_of(&record.cause) });
+            serde_json::from_value(json!({ "metadata": {}, "spec": spec, "status": status_of(&record) })).unwrap()
+        };
+        let mut cluster = cluster(&json!({}));
+        cluster.status.epoch = Some(3);
+        let instance = Instance {
+            number: 1,
+            record: Record { membership: Membership::Leaving, revision: None, version: None },
+            last_fault: Some((Cause::Unschedulable, 100_000)),
+            claim: None,
+            pod: None,
+            report: None,
+            server: None,
+        };
+        let covers = |records: &[MysqlFailover]| covers_fault(&cluster, &instance, records, at(1000));
+        assert!(covers(&[record(3, 890), record(2, 500)]));
+        assert!(!covers(&[record(3, 890), record(1, 500)]));
+        assert!(!covers(&[]));
+    }
+}

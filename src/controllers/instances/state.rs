@@ -131,3 +131,19 @@ impl Sources<'_> {
         records.into_iter().map(instance).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{controllers::instances::observe::Found, core::instances::state::Pod};
+
+    #[test]
+    fn donor_that_was_requested_by_name_is_known_by_its_ipv6_address() {
+        let address = Some("[2001:db8::2]:3306".parse().unwrap());
+        let state = Pod { hash: String::new(), deleting: false, ended: false, address, problem: None };
+        let pods = [(2, Found { name: "shop-2".to_owned(), uid: String::new(), state })].into();
+        let observed = Observed { pods, ..Observed::default() };
+        assert_eq!(address_of("shop-2.shop-instances.prod.svc:3306", &observed).as_deref(), Some("[2001:db8::2]:3306"));
+        assert_eq!(address_of("192.0.2.2:3306", &observed), None);
+    }
+}

@@ -2,10 +2,13 @@
 
 use serde_json::json;
 
-use crate::fixture::{
-    Cluster, holds,
-    nodes::{WORKERS, worker},
-    stays,
+use crate::{
+    crashes::{add_paused_recipient, start_slow_clone},
+    fixture::{
+        Cluster, holds,
+        nodes::{WORKERS, worker},
+        stays,
+    },
 };
 
 #[test]
@@ -105,5 +108,34 @@ fn lost_volumes_and_a_hung_kubelet_are_healed() {
     cluster.wait("the replacement", |object| holds(object, "UpToDate") && !cluster.instances().contains(&hung));
     cluster.settle();
     worker("heal", &[&node]);
+    cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn three_frozen_primaries_in_a_row_are_healed() {
+    let cluster = Cluster::start_on_workers("frozen", "node", &json!({}));
+    for round in 1..=3 {
+        cluster.case(&format!("primary {round} freezes, and resumes with commits that no client saw"));
+        let old = cluster.primary();
+        cluster.signal("STOP", &old, "mysqld");
+        cluster.wait_for_other_primary(&old);
+        cluster.signal("CONT", &old, "mysqld");
+        cluster.heal();
+    }
+    assert!(cluster.retained().values().all(|reason| reason.contains("is deleted by")), "{:?}", cluster.retained());
+    cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn instance_that_loses_its_node_in_a_clone_is_replaced() {
+    let cluster = Cluster::start_on_workers("lost-clone", "node", &json!({}));
+    worker("add", &["worker4"]);
+    let recipient = add_paused_recipient(&cluster);
+    start_slow_clone(&cluster, recipient);
+    assert_eq!(cluster.node(recipient), "worker4");
+    worker("remove", &["worker4"]);
+    cluster.wait_for_replacement(recipient);
+    assert_eq!(cluster.instances().len(), 4);
+    cluster.wait_for_no_other_claims();
     cluster.assert_no_row_is_lost();
 }
