@@ -1,7 +1,7 @@
 //! Measures the response times of the HTTP API and the web page. The operator's own handlers serve synthetic clusters,
 //! and no servers are probed. `benches/watch.rs` measures the same requests against a running operator.
 //!
-//! Run `cargo bench --features testing --bench http`. The results are in docs/performance.md.
+//! Run `cargo bench --features testing --bench http`.
 #![allow(clippy::print_stdout, clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a measurement")]
 #![allow(dead_code, missing_docs, unreachable_pub, reason = "the clusters are those of the tests")]
 

@@ -7,7 +7,7 @@ metadata:
 spec:
   instances:
     count: 3
-    image: mysql:8.4
+    image: mysql:8.4.10
     storage: { size: 20Gi }
   backup:
     s3: { bucket: backups, prefix: shop, region: eu-central-1, secretName: shop-s3 }

@@ -8,6 +8,6 @@ spec:
   instances:
     count: 3
     # In production, pin a patch release or a digest.
-    image: mysql:8.4
+    image: mysql:8.4.10
     storage:
       size: 20Gi

@@ -25,7 +25,7 @@ async fn released_installation_fails_over_after_an_upgrade() {
     kill_primary(&node).await;
     let (before, record) = (cluster().await, get(&["mysqlfailover", "shop-1"]).await);
 
-    // Upgrade with the command from docs/versions.md.
+    // Upgrade with the command from docs/install.md.
     let upgrade = ["upgrade", RELEASE, &chart(), "--namespace", NAMESPACE, "--reset-then-reuse-values"];
     run("helm", &[&upgrade[..], &["--set", "image.tag=dev", "--wait", "--timeout", "180s"]].concat(), "").await;
     assert_eq!(image().await, "localhost/baton:dev");

@@ -250,6 +250,6 @@ test builds can do, and checks that a test fails. The last column shows what det
 
 `no seed` means that the simulation does not detect the missing rule, because another mechanism gives the same protection.
 
-| rule | section of safety.md | enforced in | description | detected by |
+| rule | section of design.md | enforced in | description | detected by |
 | --- | --- | --- | --- | --- |
 ";

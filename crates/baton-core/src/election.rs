@@ -1,4 +1,4 @@
-//! Leader election over one Kubernetes Lease, as a state machine without a clock or I/O (safety.md, "Leadership").
+//! Leader election over one Kubernetes Lease, as a state machine without a clock or I/O (design.md, "Leadership").
 //!
 //! The caller performs one [`Effect`] at a time and passes the result back as an [`Input`].
 //!

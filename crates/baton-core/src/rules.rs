@@ -3,7 +3,7 @@
 //! Without the `mutations` feature, every rule is enabled and the check costs nothing. The operator is never built with
 //! that feature.
 
-/// Declares the rules. Each has a name, its reference in docs/safety.md, the module that enforces it, and a
+/// Declares the rules. Each has a name, its reference in docs/design.md, the module that enforces it, and a
 /// description.
 macro_rules! rules {
     ($($rule:ident, $number:literal, $place:literal, $about:literal;)*) => {
@@ -23,7 +23,7 @@ macro_rules! rules {
                 match self { $(Self::$rule => stringify!($rule),)* }
             }
 
-            /// Returns the rule's section and number in docs/safety.md.
+            /// Returns the rule's section and number in docs/design.md.
             #[must_use]
             pub const fn number(self) -> &'static str {
                 match self { $(Self::$rule => $number,)* }

@@ -1,4 +1,4 @@
-//! Rebuilds quarantined old primaries by cloning another server, if `failover.rebuild` is `Clone` (safety.md,
+//! Rebuilds quarantined old primaries by cloning another server, if `failover.rebuild` is `Clone` (design.md,
 //! "Rebuilding"). One server is rebuilt at a time. The intent is persisted before the clone starts, so that any leader
 //! can track the rebuild to its end.
 //!

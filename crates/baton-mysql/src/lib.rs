@@ -6,7 +6,7 @@
 //! # Where to review fencing and promotion
 //!
 //! The statements are in `dialect/promotion.rs`, `dialect/semi_sync.rs` and `dialect/change.rs`. The snapshots in
-//! `dialect/snapshots` show them for each server version. `docs/safety.md` ("Failing over") specifies their order.
+//! `dialect/snapshots` show them for each server version. `docs/design.md` ("Failing over") specifies their order.
 //!
 //! Fencing the old primary (`fence` in `execute/promotion/fence.rs`):
 //!

@@ -7,7 +7,7 @@
 //! two releases during an upgrade.
 //!
 //! A call can take effect and still return an error, so the object is read again after an ambiguous failure. See
-//! docs/safety.md, "Failing over", rule 1.
+//! docs/design.md, "Failing over", rule 1.
 
 mod create;
 pub mod executor;

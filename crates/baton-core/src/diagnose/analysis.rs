@@ -1,6 +1,6 @@
 //! Diagnoses the problems of a cluster, most urgent first, each with its evidence (I11).
 //!
-//! The conditions follow orchestrator's, tightened where safety.md requires it. A server counts as dead only if all of
+//! The conditions follow orchestrator's, tightened where design.md requires it. A server counts as dead only if all of
 //! these hold:
 //!
 //! - The operator's probes fail in a way that does not show a running server.

@@ -1,5 +1,5 @@
 //! Finds servers with errant transactions, and judges whether those transactions may have been confirmed to a client
-//! (safety.md, "The old primary").
+//! (design.md, "The old primary").
 //!
 //! An old primary's errant transactions were provably never confirmed if the record of the failover that replaced it
 //! shows all of the following:

@@ -1,7 +1,7 @@
 //! Candidate selection: picks the replica to promote, and records a verdict for every replica.
 //!
 //! Replicas are compared by the transactions that they have *received or executed*, because a confirmed commit may
-//! still be in a relay log (safety.md, "Failing over", 3). The same code predicts the outcome of a failover while the
+//! still be in a relay log (design.md, "Failing over", 3). The same code predicts the outcome of a failover while the
 //! primary is healthy.
 
 mod acked;
@@ -98,7 +98,7 @@ pub struct Chosen {
     pub loss: Loss,
 }
 
-/// A catch-up of the chosen server from a more advanced replica, before its promotion (safety.md, "Failing over", 5).
+/// A catch-up of the chosen server from a more advanced replica, before its promotion (design.md, "Failing over", 5).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatchUp {
     /// The most advanced replica, used as the chosen server's temporary replication source.

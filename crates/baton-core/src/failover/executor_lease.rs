@@ -1,4 +1,4 @@
-//! The executor lease: how long a Job may act after it has claimed a `MysqlFailover` record (safety.md, "Who executes a
+//! The executor lease: how long a Job may act after it has claimed a `MysqlFailover` record (design.md, "Who executes a
 //! failover").
 //!
 //! The rules are those of the leader's Lease. Validity is counted from before the renewal request was sent. It is

@@ -348,7 +348,7 @@ pub struct Recovery {
     /// Replicas under maintenance whose receivers were already stopped when the recovery began. Every executor leaves
     /// them stopped.
     pub resting_replicas: Vec<ServerAddr>,
-    /// Known semi-sync replicas of the old primary (N in safety.md), persisted before fencing.
+    /// Known semi-sync replicas of the old primary (N in design.md), persisted before fencing.
     pub ackers: Vec<ServerAddr>,
     /// Semi-sync replicas that the user has declared permanently gone.
     pub gone_ackers: Vec<ServerAddr>,

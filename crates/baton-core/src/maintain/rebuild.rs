@@ -1,5 +1,5 @@
 //! Decides whether a quarantined server may be overwritten with a clone of another server, chooses the donor, and
-//! tracks the progress (safety.md, "Rebuilding"). A rebuild permanently discards the server's data, so any uncertainty
+//! tracks the progress (design.md, "Rebuilding"). A rebuild permanently discards the server's data, so any uncertainty
 //! prevents it.
 //!
 //! The decision uses probes made for this purpose, with the primary probed last. The server itself checks the

@@ -41,7 +41,7 @@ pub enum Action {
     },
     /// Prevent the server from confirming any write. The only safe order is: enable `offline_mode`, kill the client
     /// sessions that it spares, disable source-side semi-sync, enable `super_read_only`, and kill the sessions that
-    /// have reconnected (safety.md, "Failing over", 6).
+    /// have reconnected (design.md, "Failing over", 6).
     Fence,
     /// Enable `read_only`, and `super_read_only` where it exists. Then disable `offline_mode`.
     SetReadOnly,
@@ -83,7 +83,7 @@ pub enum Action {
         on: bool,
     },
     /// Begin the promotion of this server: take its promotion lock, kill sessions of the same or a lower epoch, and
-    /// read its clock for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
+    /// read its clock for the deadline (design.md, "Failing over", 7). Fails if the server has seen a higher epoch.
     Claim {
         /// The epoch of the promotion.
         epoch: Epoch,

@@ -2,7 +2,7 @@
 //!
 //! Suppose that N replicas can send ACKs, and that a commit needs W of them and cannot time out. Once the receivers of
 //! at least `N - W + 1` are stopped, the old primary cannot confirm another commit, and every confirmed commit is on a
-//! stopped replica. Failure detection, fencing and candidate selection all use this rule (safety.md, "Failing over",
+//! stopped replica. Failure detection, fencing and candidate selection all use this rule (design.md, "Failing over",
 //! 2).
 
 #[cfg(test)]

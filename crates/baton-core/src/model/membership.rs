@@ -1,6 +1,6 @@
 //! The semi-sync membership: the persisted set of replicas that may send ACKs to the primary.
 //!
-//! A replica is added before it may send ACKs, and is removed only after it certainly sends none (safety.md,
+//! A replica is added before it may send ACKs, and is removed only after it certainly sends none (design.md,
 //! "Semi-sync"). A new leader can therefore count these replicas before it has probed any of them.
 
 use std::collections::{BTreeMap, BTreeSet};

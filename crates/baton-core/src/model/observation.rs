@@ -1,7 +1,7 @@
 //! The result of one probe of one server: an observation or a failure.
 //!
 //! An observation is complete and immutable, and comes from one probe on one session. The way in which a probe fails is
-//! evidence too, so failure kinds are never merged into a single "down" state (safety.md, "Deciding that a primary is
+//! evidence too, so failure kinds are never merged into a single "down" state (design.md, "Deciding that a primary is
 //! dead", 1).
 
 mod account;
@@ -351,7 +351,7 @@ pub struct Channel {
 
 impl Channel {
     /// Returns whether the channel shows a sign of a live source since `before`: a heartbeat, a transaction, a changed
-    /// read position or a new connection (safety.md, "Deciding", 2).
+    /// read position or a new connection (design.md, "Deciding", 2).
     #[must_use]
     pub fn heard_since(&self, before: &Self) -> bool {
         let connected = self.receiver == Receiver::Running && before.receiver != Receiver::Running;

@@ -304,7 +304,7 @@ proptest! {
         }
         let ended = world.run(&mut machine, 6000, &mut pick);
         let record = machine.record();
-        // Known limit (docs/safety.md): if an epoch write waits on a chosen server and a semi-sync replica has it, the
+        // Known limit (docs/design.md): if an epoch write waits on a chosen server and a semi-sync replica has it, the
         // recovery stays blocked and reports that.
         if !ended && record.message.contains("a server that was being promoted may have accepted writes") {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Decides whether to rebuild a quarantined server, persists the intent, and starts the clone (safety.md, "Rebuilding",
+//! Decides whether to rebuild a quarantined server, persists the intent, and starts the clone (design.md, "Rebuilding",
 //! rules 1 to 3).
 
 use std::{

@@ -1,5 +1,5 @@
 //! Tracks a rebuild that the status records as running until its outcome is known, even if an earlier leader started
-//! it (safety.md, "Rebuilding", rules 5 and 6).
+//! it (design.md, "Rebuilding", rules 5 and 6).
 
 use futures::FutureExt;
 

@@ -233,7 +233,7 @@ impl State {
     /// Checks whether only its executor knows of a recovery, because the record was just deleted.
     ///
     /// The simulation does not kill all operators at such a time. No process would know which server is the primary or
-    /// which one it replaced (`docs/safety.md`, "Known limits").
+    /// which one it replaced (`docs/design.md`, "Known limits").
     pub fn is_known_only_to_executor(&self) -> bool {
         let deleted = self.api.deleted.as_ref();
         self.is_record_gone() && deleted.is_some_and(|(at, _)| self.fleet.now < at + ALONE_MS)
@@ -276,7 +276,7 @@ impl State {
     }
 
     /// Repoints replicas whose source pod was recreated before they first connected, as a user would. Such a replica
-    /// reports no source UUID, so Baton cannot identify its source (`docs/safety.md`, "Known limits").
+    /// reports no source UUID, so Baton cannot identify its source (`docs/design.md`, "Known limits").
     pub fn repoint_lost_replicas(&mut self) {
         let lives: Vec<_> = self.fleet.servers.iter().map(|server| server.life).collect();
         for channel in self.fleet.servers.iter_mut().filter_map(|server| server.channel.as_mut()) {
@@ -312,7 +312,7 @@ impl State {
     /// Checks whether the run must end with a writable primary.
     ///
     /// In seeds with changes, errant transactions are a valid excuse. Baton then does not make a read-only primary
-    /// writable (`docs/safety.md`, "Known limits"), and a writable primary may have too few semi-sync replicas left.
+    /// writable (`docs/design.md`, "Known limits"), and a writable primary may have too few semi-sync replicas left.
     pub fn must_end_healthy(&self) -> bool {
         let primary = &self.fleet.servers[self.primary()];
         let (has, all) = (primary.log(), &self.fleet.servers);

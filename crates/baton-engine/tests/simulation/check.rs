@@ -55,7 +55,7 @@ fn check_record_messages(state: &mut State, of: fn(&Recovery) -> bool) {
 
 /// Returns whether the semi-sync guarantees still apply. They end if a user forces a failover of a primary that the
 /// operator never saw and that has an unknown semi-sync replica. By forcing it, the user confirms that no such replica
-/// exists (`docs/safety.md`, "Known limits").
+/// exists (`docs/design.md`, "Known limits").
 fn waits(state: &State) -> bool {
     let forced_without_proof = |record: &Recovery| {
         record.cause.is_forced() && record.wait_count > 0 && !record.lossless && record.phase.promoted()
@@ -166,7 +166,7 @@ pub fn divergence(state: &State, primary: usize) -> Option<String> {
         addresses.any(|addr| newest.contains(&addr))
     };
     // Servers may be left without a source by a failover whose record is gone for good, or by two failovers during one
-    // maintenance (`docs/safety.md`, "Known limits").
+    // maintenance (`docs/design.md`, "Known limits").
     let left = |index: usize| {
         let stopped = fleet.servers[index].channel.as_ref().is_none_or(|it| it.receiver == Receiver::Stopped);
         stopped
@@ -220,7 +220,7 @@ fn differs(state: &State, primary: usize, excluded: &BTreeSet<usize>) -> Option<
 }
 
 /// Checks whether a server was replaced before the last failover and is unknown to the leader. This happens if the spec
-/// does not list it and the operator has restarted since (`docs/safety.md`, "Known limits").
+/// does not list it and the operator has restarted since (`docs/design.md`, "Known limits").
 fn is_forgotten(state: &State, index: usize) -> bool {
     let promoted = |record: &&Recovery| record.phase.promoted() && !record.cause.reopens();
     let records = state.api.records.values().filter_map(|stored| stored.status.as_ref()).filter(promoted);

@@ -1,4 +1,4 @@
-//! `CLONE INSTANCE` on a simulated server, and the invariants of rebuilds (`docs/safety.md`, "Rebuilding"). The
+//! `CLONE INSTANCE` on a simulated server, and the invariants of rebuilds (`docs/design.md`, "Rebuilding"). The
 //! statements follow `crates/baton-mysql/src/dialect/clone.rs`.
 //!
 //! A clone connects to the donor, empties the recipient, copies for a while, and restarts the recipient. It continues

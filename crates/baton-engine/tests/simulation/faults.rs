@@ -4,7 +4,7 @@
 //! The simulation omits faults that Baton cannot defend against:
 //!
 //! - A semi-sync replica that starts replication at boot during a failover. It must boot with `skip_replica_start`
-//!   (`docs/safety.md`, "Known limits").
+//!   (`docs/design.md`, "Known limits").
 //! - A semi-sync replica with `relay_log_recovery`, which discards transactions that it has sent ACKs for when it
 //!   crashes (M7).
 //! - Semi-sync replicas that neither Baton nor the primary can identify, and those that are replaced while no operator

@@ -307,7 +307,7 @@ impl Sim {
                     now
                 });
                 let first = begun == now;
-                // On a real server, setting the clock back would let the late statement pass (`docs/safety.md`, "Known
+                // On a real server, setting the clock back would let the late statement pass (`docs/design.md`, "Known
                 // limits").
                 if begun > until && holds(Rule::InTime) {
                     return Response::Refused(1242, "it came too late");

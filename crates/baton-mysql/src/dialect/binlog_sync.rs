@@ -1,4 +1,4 @@
-//! Statements that defer and restore the syncing of the binary log (`docs/safety.md`, "Failing over", 13).
+//! Statements that defer and restore the syncing of the binary log (`docs/design.md`, "Failing over", 13).
 
 use baton_core::{
     model::{observation::BinlogSync, version::Version},

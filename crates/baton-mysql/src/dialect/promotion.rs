@@ -1,5 +1,5 @@
 //! Statements that fence the old primary and promote the new one: `offline_mode`, `read_only`, the promotion lock, the
-//! epoch row and the final unfence (`docs/safety.md`, "Failing over", 6 and 7).
+//! epoch row and the final unfence (`docs/design.md`, "Failing over", 6 and 7).
 
 use super::{quote, seconds, switch};
 use baton_core::{

@@ -1,4 +1,4 @@
-//! Actions that keep Baton's own transactions from making a server errant (`docs/safety.md`, "Baton's own
+//! Actions that keep Baton's own transactions from making a server errant (`docs/design.md`, "Baton's own
 //! transactions").
 
 use std::time::Duration;

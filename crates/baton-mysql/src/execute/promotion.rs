@@ -1,7 +1,7 @@
 //! Actions that promote a server: take the promotion lock, write the epoch row, and make the server writable. The
 //! `fence` submodule fences the old primary.
 //!
-//! The order of statements within each action is required for safety (`docs/safety.md`, "Failing over", 6 to 8; MySQL
+//! The order of statements within each action is required for safety (`docs/design.md`, "Failing over", 6 to 8; MySQL
 //! behaviors M1 to M9).
 
 mod fence;

@@ -1,7 +1,7 @@
 //! Actions that stop replication, remove its source or change its settings.
 //!
 //! No action may lose a transaction that was received but not yet applied. Each one probes the server first, and fails
-//! if relay logs would be discarded (`docs/safety.md`, "Failing over", 4).
+//! if relay logs would be discarded (`docs/design.md`, "Failing over", 4).
 
 use std::time::Duration;
 

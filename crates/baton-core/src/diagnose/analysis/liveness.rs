@@ -1,5 +1,5 @@
 //! Judges from the operator's own probes whether a server is alive or unresponsive, and whether the operator itself may
-//! be cut off (safety.md, "Deciding", 1, 4 and 5).
+//! be cut off (design.md, "Deciding", 1, 4 and 5).
 
 use super::{Context, evidence::Evidence};
 use crate::{

@@ -74,7 +74,7 @@ fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
 }
 
 /// Suppresses the action for a dead server if a network partition of the operator would explain the failure as well
-/// (safety.md, "Deciding", 4).
+/// (design.md, "Deciding", 4).
 pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     let no_replica_responds = matches!(analysis.code, Code::DeadPrimaryWithoutReplicas | Code::DeadPrimaryAndReplicas);
     if !no_replica_responds && analysis.act == Act::Nothing {

@@ -1,4 +1,4 @@
-//! Source tests as evidence about a silent primary, for replicas whose heartbeats would take longer (safety.md,
+//! Source tests as evidence about a silent primary, for replicas whose heartbeats would take longer (design.md,
 //! "Deciding", 2).
 //!
 //! A restart of the receiver gives the same evidence. But MySQL needs two seconds to stop a receiver that is connecting,

@@ -1,5 +1,5 @@
 //! Evaluates what each replica shows about a source that does not respond to the operator. A failover needs this second
-//! opinion (safety.md, "Deciding", 2 and 3).
+//! opinion (design.md, "Deciding", 2 and 3).
 
 use super::{
     Context,

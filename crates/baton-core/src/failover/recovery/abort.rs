@@ -1,5 +1,5 @@
 //! Rollback of an aborted recovery: restarts the stopped receivers, and repoints replicas back to the old primary
-//! (safety.md, "Failing over", 10).
+//! (design.md, "Failing over", 10).
 //!
 //! The record is finished only after the rollback. If the leader fails partway, the next leader finds an unfinished
 //! record and reaches the same result.

@@ -1,4 +1,4 @@
-//! The wait for semi-sync replicas to connect to the server that is being made writable (safety.md, "Failing over", 8).
+//! The wait for semi-sync replicas to connect to the server that is being made writable (design.md, "Failing over", 8).
 //!
 //! The epoch row is written only once they are connected. A row that got no ACK would stay on that server alone, and a
 //! switchover could no longer be rolled back at once. Meanwhile the recovery removes the obstacles that it can: it makes

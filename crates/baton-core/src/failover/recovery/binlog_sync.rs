@@ -1,4 +1,4 @@
-//! Defers the syncing of the binary log on a replica that applies a backlog (safety.md, "Failing over", 13).
+//! Defers the syncing of the binary log on a replica that applies a backlog (design.md, "Failing over", 13).
 //!
 //! The state is read from the server, so an executor that resumes the recovery needs nothing from the record.
 

@@ -1,4 +1,4 @@
-//! Catch-up of the chosen server from the most advanced replica, before any other promotion step (safety.md, "Failing
+//! Catch-up of the chosen server from the most advanced replica, before any other promotion step (design.md, "Failing
 //! over", 5).
 //!
 //! Neither server reconnects to the old primary, so the old primary stays fenced.

@@ -1,6 +1,6 @@
 //! The failover state machine. It takes events and returns effects, and does no I/O.
 //!
-//! The steps follow safety.md, "Failing over". Every effect is idempotent. A machine resumed from a record starts by
+//! The steps follow design.md, "Failing over". Every effect is idempotent. A machine resumed from a record starts by
 //! fencing again, which is always safe, unless the record shows that the new primary is writable. The engine performs
 //! the effects and passes their results back, but only while its leadership is certain.
 //!

@@ -1,4 +1,4 @@
-//! The epoch rows of abandoned promotions (safety.md, "Baton's own transactions").
+//! The epoch rows of abandoned promotions (design.md, "Baton's own transactions").
 //!
 //! A chosen server that fails after its epoch write has a transaction that the other servers lack. No client depends on
 //! it, so it must neither look like a split brain nor keep a switchover from being rolled back. Another server therefore

@@ -1,4 +1,4 @@
-//! Checks that the transactions for which a server was chosen still exist (safety.md, "Failing over", 4).
+//! Checks that the transactions for which a server was chosen still exist (design.md, "Failing over", 4).
 //!
 //! A restart can discard a relay log between the comparison of the replicas and the promotion.
 

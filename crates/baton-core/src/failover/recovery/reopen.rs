@@ -1,5 +1,5 @@
 //! Makes the existing primary writable again, in a new epoch. This is needed when a recovery is aborted after fencing
-//! it (safety.md, "Failing over", 10), and when the primary comes back read-only.
+//! it (design.md, "Failing over", 10), and when the primary comes back read-only.
 //!
 //! The steps and their order are those of a promotion, so a paused leader that resumes late can do no harm.
 

@@ -43,7 +43,7 @@ impl Machine {
     }
 
     /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
-    /// fenced (safety.md, "Failing over", 6).
+    /// fenced (design.md, "Failing over", 6).
     pub(super) fn clients_routed_away(&self) -> bool {
         self.routing.withdrawn || self.stage == Stage::Complete
     }

@@ -23,7 +23,7 @@ impl Machine {
     /// Adds to the recovery the servers that this process was repointing to the old primary when the recovery began.
     ///
     /// No probe shows yet whether they send ACKs to it. Each server whose value in `joining` is true may do so, and
-    /// counts as one of its semi-sync replicas (N in safety.md).
+    /// counts as one of its semi-sync replicas (N in design.md).
     pub fn count_joining(&mut self, joining: &BTreeMap<ServerAddr, bool>, snapshot: &Snapshot) {
         for (addr, acks) in joining.iter().filter(|(addr, _)| **addr != self.record.old_primary) {
             if *acks && self.durability.wait_count > 0 && self.durability.ackers.insert(addr.clone()) {

@@ -1,4 +1,4 @@
-//! Switchover: a planned change of a healthy primary (safety.md, "Switching over").
+//! Switchover: a planned change of a healthy primary (design.md, "Switching over").
 //!
 //! To keep the write outage short, everything that can be prepared is prepared while clients still write: the candidate
 //! and the semi-sync replicas that it will need catch up, and its promotion lock is taken.

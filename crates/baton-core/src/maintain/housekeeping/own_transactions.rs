@@ -1,4 +1,4 @@
-//! Keeps Baton's own transactions from making a server errant (safety.md, "Baton's own transactions").
+//! Keeps Baton's own transactions from making a server errant (design.md, "Baton's own transactions").
 //!
 //! A server can fail just after Baton wrote an epoch row, the canary or an empty commit to it, and come back as the only
 //! one with that transaction. Probes cannot show who wrote a transaction, so the actions here check that themselves. The

@@ -1,5 +1,5 @@
 //! Plans the next action for a replica that moves to another source. If changing the source would discard the relay
-//! log, the relay log is applied first (safety.md, "Failing over", 4).
+//! log, the relay log is applied first (design.md, "Failing over", 4).
 
 use crate::model::{
     action::Action,

@@ -80,7 +80,7 @@ pub struct Setup {
     pub accounts: Option<Vec<AccountEntry>>,
 }
 
-/// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (safety.md, "Failing over", 13).
+/// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (design.md, "Failing over", 13).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum BinlogSync {
     /// Baton leaves `sync_binlog` alone. Either it is not 1, or a host crash could then corrupt the server's data.

@@ -2,7 +2,7 @@
 //! anyone stopping the receiver.
 //!
 //! The state is per channel, because a multi-source replica can lose one source and still receive from another. A
-//! receiver that a user stopped is no evidence about its source (safety.md, "Deciding", 2).
+//! receiver that a user stopped is no evidence about its source (design.md, "Deciding", 2).
 
 use std::collections::BTreeMap;
 

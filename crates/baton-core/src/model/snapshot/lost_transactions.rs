@@ -2,7 +2,7 @@
 //! A server that is empty when first probed may have lost some too.
 //!
 //! Such a server may have sent semi-sync ACKs for transactions that it no longer has, including some that no probe saw.
-//! Its GTID set therefore proves nothing about confirmed commits (safety.md, "Failing over", 2). It counts again once
+//! Its GTID set therefore proves nothing about confirmed commits (design.md, "Failing over", 2). It counts again once
 //! it has, alone or together with other replicas, everything that the primary had after the loss was detected. All
 //! transactions that it acknowledged earlier were committed on the primary by then.
 
