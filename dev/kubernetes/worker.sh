@@ -163,6 +163,8 @@ execute() {
 
 [ "$#" -ge 2 ] || die "usage: dev/kubernetes/worker.sh COMMAND WORKER..."
 [ -n "$(holder)" ] || die "the local cluster is not running; start it with dev/kubernetes/up.sh --workers"
+BATON_KUBERNETES="$(started_version)"
+export BATON_KUBERNETES
 jobs=() status=0
 for name in "${@:2}"; do
   execute "$1" "$name" &
