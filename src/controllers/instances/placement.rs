@@ -27,6 +27,10 @@ const RETRY: Duration = Duration::from_secs(600);
 /// The same with the same nodes, on which resources may have been freed.
 const RETRY_UNCHANGED: Duration = Duration::from_secs(6 * 3600);
 
+/// The scheduler's words, in its various versions, for a node on which a pod's volume cannot be used.
+const VOLUME_CONFLICTS: [&str; 3] =
+    ["PersistentVolume's node affinity", "volume node affinity conflict", "no available volume zone"];
+
 /// The current attempt to spread the instances. A new leader starts another.
 #[derive(Debug, Default)]
 pub(super) struct Spreading {
@@ -79,9 +83,11 @@ fn placement(observed: &Observed, number: u32) -> Placement {
     let selected = claim.and_then(|claim| claim.selected_node.clone());
     // No provisioner has been asked for such a claim, so its StorageClass does not exist or has no free volume.
     let unserved = pod.waits_for_claim && claim.is_some_and(|claim| !claim.provisioning);
+    let refusal = observed.pods.get(&number).and_then(|pod| pod.state.problem.as_ref());
     Placement {
         pinned: selected.is_some() && selected == pod.node,
         last_node: claim.filter(|claim| claim.claim.bound).and_then(|claim| claim.last_node.clone().or(selected)),
+        held_by_volume: refusal.is_some_and(|it| VOLUME_CONFLICTS.iter().any(|words| it.message.contains(words))),
         starting: pod.pending && !unserved,
         node: pod.node,
     }

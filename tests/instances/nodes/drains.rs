@@ -82,3 +82,27 @@ fn single_instance_moves_before_its_node_is_drained() {
     cluster.settle();
     cluster.assert_no_row_is_lost();
 }
+
+#[test]
+fn node_selector_moves_instances_with_local_volumes_to_another_pool() {
+    for (topic, count) in [("selector-single", 1), ("selector", 3)] {
+        let cluster = Cluster::start_on_workers(topic, "node", &json!({ "count": count }));
+        worker("add", &["worker4"]);
+        let old = cluster.replicas().pop().unwrap_or_else(|| cluster.primary());
+        let node = cluster.node(&old);
+
+        cluster.case(&format!("the PodTemplate excludes {node}"));
+        let rule = json!({ "key": "kubernetes.io/hostname", "operator": "NotIn", "values": [node] });
+        let required = json!({ "nodeSelectorTerms": [{ "matchExpressions": [rule] }] });
+        let affinity = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": required } });
+        let pod = json!({ "affinity": affinity, "containers": [{ "name": "mysql", "image": "unused" }] });
+        let (metadata, template) = (json!({ "name": "pool" }), json!({ "spec": pod }));
+        cluster
+            .apply(&json!({ "apiVersion": "v1", "kind": "PodTemplate", "metadata": metadata, "template": template }));
+        cluster.change(&json!({ "podTemplateName": "pool" }));
+        cluster.wait_for_replacement(&old);
+        assert!(cluster.instances().iter().all(|instance| cluster.node(instance) != node));
+        assert_eq!(cluster.failovers(), 0);
+        cluster.assert_no_row_is_lost();
+    }
+}

@@ -41,6 +41,8 @@ pub struct Placement {
     pub last_node: Option<String>,
     /// Whether the pod is on the node for which its volume was provisioned, so that the volume may be unable to leave.
     pub pinned: bool,
+    /// Whether the scheduler has refused the pod, and has ruled out a node because the volume cannot be used there.
+    pub held_by_volume: bool,
     /// Whether the pod waits for a node, a volume or an image, and nothing shows that it waits in vain.
     pub starting: bool,
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Plan, Step, join};
+use super::{Plan, Step, join, revision, rollout};
 use crate::instances::{
     cause::Cause,
     nodes::{Node, Nodes, needs_every_instance},
@@ -59,22 +59,40 @@ fn has_no_spare(state: &State) -> bool {
 
 fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
     let has_node = available(state, nodes).next().is_some();
-    match stranded_on(nodes, instance, plan) {
-        // Without a free node, a drained one is probably being restarted.
-        Some(home) => {
-            let gone = !nodes.all.contains_key(home) && plan.fault_age_ms(instance) >= Some(WAIT_MS);
-            free(state, nodes).next().is_some() || gone && has_node
-        }
-        // The disruption budget refuses the eviction of such an instance.
-        None => has_node && has_no_spare(state) && nodes.node_of(instance).is_some_and(|it| it.draining),
-    }
+    let Some(home) = stranded_on(state, nodes, instance, plan) else {
+        // The disruption budget refuses the eviction of such an instance, and a pod that does not return stops writes.
+        let drained = nodes.node_of(instance).is_some_and(|node| node.draining);
+        return has_node && has_no_spare(state) && (drained || would_be_stranded(state, nodes, instance, plan));
+    };
+    // Without a free node, a drained one is probably being restarted.
+    let wait_ms = if nodes.all.contains_key(home) { state.spec.replace_after_ms } else { WAIT_MS };
+    free(state, nodes).any(|(name, _)| name != home) || has_node && plan.fault_age_ms(instance) >= Some(wait_ms)
 }
 
-/// Returns the last node of an instance that cannot be scheduled, if that node is gone or takes no pods.
-fn stranded_on<'a>(nodes: &'a Nodes, instance: &Instance, plan: &Plan) -> Option<&'a String> {
-    let home = nodes.placement(instance)?.last_node.as_ref()?;
+/// Checks whether an update needs a new pod that the instance's node would refuse, while the volume may be bound to it.
+fn would_be_stranded(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
+    plan.target.as_ref().is_some_and(|target| {
+        rollout::needs_restart(instance, target) && new_instance_gets(state, Some(&target.name), plan)
+    }) && nodes.placement(instance).is_some_and(|placement| placement.pinned)
+        && nodes.node_of(instance).is_some_and(|node| !node.suitable)
+}
+
+/// Returns the last node of an instance that cannot be scheduled, if that node is gone or takes no pods, or if it has
+/// refused this pod for some time and the volume cannot follow to another.
+fn stranded_on<'a>(state: &State, nodes: &'a Nodes, instance: &Instance, plan: &Plan) -> Option<&'a String> {
+    let placement = nodes.placement(instance)?;
+    let home = placement.last_node.as_ref()?;
     let closed = !nodes.all.is_empty() && nodes.all.get(home).is_none_or(|node| node.draining || !node.ready);
-    (closed && plan.has_fault(instance, Cause::Unschedulable)).then_some(home)
+    let refused = placement.held_by_volume
+        && plan.fault_age_ms(instance) >= Some(WAIT_MS)
+        && new_instance_gets(state, instance.record.revision.as_ref(), plan);
+    ((closed || refused) && plan.has_fault(instance, Cause::Unschedulable)).then_some(home)
+}
+
+/// Checks whether a new instance would start with this revision. With the earlier one, as during an upgrade, it would be
+/// placed by the earlier rules, and be stranded by its own update.
+fn new_instance_gets(state: &State, name: Option<&String>, plan: &Plan) -> bool {
+    revision::for_new_instance(state, plan).as_ref() == name
 }
 
 /// Returns the free nodes on which an instance would share less with the others than it does now.
@@ -139,7 +157,7 @@ pub(super) fn abandon(state: &State, nodes: &Nodes, plan: &mut Plan) {
         let dead = node.is_some_and(|node| !node.ready) && plan.fault_age_ms(instance) >= Some(WAIT_MS);
         let own = node.and_then(|node| node.architecture.as_deref());
         let foreign = own.zip(architecture).is_some_and(|(own, wanted)| own != wanted);
-        if dead || stranded_on(nodes, instance, plan).is_some() || foreign && !join::holds_data(instance, plan) {
+        if dead || stranded_on(state, nodes, instance, plan).is_some() || foreign && !join::holds_data(instance, plan) {
             plan.set_membership(instance, Membership::Leaving);
         }
     }

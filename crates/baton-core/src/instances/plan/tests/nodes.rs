@@ -23,7 +23,7 @@ fn cluster(placed: &[&str]) -> (State, Nodes) {
 }
 
 fn on(name: &str) -> Placement {
-    Placement { node: Some(name.to_owned()), last_node: Some(name.to_owned()), pinned: true, starting: false }
+    Placement { node: Some(name.to_owned()), last_node: Some(name.to_owned()), pinned: true, ..Placement::default() }
 }
 
 /// Adds an instance that has no data yet.
@@ -95,6 +95,32 @@ fn instance_of_a_drained_node_is_replaced_if_a_node_is_free_and_stays_until_then
     add(&mut state, &mut nodes, "d");
     let memberships = Vec::from_iter(plan_on(&state, &nodes).records.into_values().map(|it| it.membership));
     assert_eq!(memberships[2..], [Membership::Member, Membership::Pending]);
+}
+
+#[test]
+fn instance_that_its_own_node_refuses_is_replaced_if_its_volume_cannot_follow() {
+    let (mut state, mut nodes) = cluster(&["a", "b", "c"]);
+    strand(&mut state, &mut nodes);
+    nodes.all.get_mut("c").unwrap().draining = false;
+    let mut moves = |nodes: &Nodes, age_ms| {
+        state.instances[2].last_fault = Some((Cause::Unschedulable, age_ms));
+        plan_on(&state, nodes).moving.contains(&3)
+    };
+    nodes.all.insert("d".to_owned(), nodes.all["a"].clone());
+    assert!(!moves(&nodes, 30_000), "a new pod would be refused too");
+    nodes.placements.get_mut(&3).unwrap().held_by_volume = true;
+    assert_eq!([moves(&nodes, 29_000), moves(&nodes, 30_000)], [false, true]);
+    nodes.all.remove("d");
+    assert_eq!([moves(&nodes, 30_000), moves(&nodes, u64::MAX)], [false, true]);
+}
+
+#[test]
+fn single_instance_is_cloned_if_its_node_would_refuse_the_updated_pod() {
+    let (mut state, mut nodes) = cluster(&["a"]);
+    nodes.all.get_mut("a").unwrap().suitable = false;
+    assert_eq!(plan_on(&state, &nodes).steps, []);
+    state.instances[0].pod.as_mut().unwrap().hash = "earlier".to_owned();
+    assert_eq!(plan_on(&state, &nodes).steps, [Step::CreateClaim(2), Step::CreatePod(2)]);
 }
 
 #[test]
