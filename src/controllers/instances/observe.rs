@@ -31,6 +31,8 @@ use crate::{
 
 /// Maximum length of a message that is copied from Kubernetes, in bytes.
 pub(super) const MESSAGE_MAX: usize = 512;
+/// Exit code of a container that got `SIGKILL`.
+const KILLED: i32 = 137;
 /// Time for which the pod of a check may wait for a node, which an autoscaler may be adding.
 const SCHEDULING: SignedDuration = SignedDuration::from_mins(15);
 
@@ -213,15 +215,25 @@ fn container_problem(container: &ContainerStatus) -> Option<Problem> {
                 container.name
             ),
         )),
+        // The log says nothing about the cause.
+        _ if last.is_some_and(|last| last.exit_code == KILLED) => Some(Problem::new(
+            Cause::ContainerFailed,
+            format!("container {} was killed with SIGKILL, and the kubelet will start it again", container.name),
+        )),
         _ => Some(Problem::new(
             Cause::ContainerFailed,
-            format!(
-                "container {} does not run: {}",
-                container.name,
-                cut(detail.map_or("", |it| it.trim()), MESSAGE_MAX)
-            ),
+            format!("container {} does not run: {}", container.name, last_lines(detail.map_or("", String::as_str))),
         )),
     }
+}
+
+/// Returns the last lines of a termination message that fit into a problem. It is often a log, which ends with the cause.
+fn last_lines(message: &str) -> &str {
+    let mut rest = message.trim();
+    while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > MESSAGE_MAX) {
+        rest = later;
+    }
+    cut(rest, MESSAGE_MAX)
 }
 
 fn check_state(pod: &Pod) -> Check {
@@ -244,8 +256,31 @@ fn check_state(pod: &Pod) -> Check {
                 "container {} of pod {} failed: {}; delete the pod to repeat the check",
                 container.name,
                 pod.name_any(),
-                cut(message.trim(), MESSAGE_MAX)
+                last_lines(message)
             ),
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn failed_container_is_described_by_the_end_of_its_log_or_by_its_signal() {
+        let message = |exit_code: i32| {
+            let log = format!("{}the cause\n", "an earlier line\n".repeat(100));
+            let status = json!({
+                "name": "mysql",
+                "state": { "waiting": { "reason": "CrashLoopBackOff" } },
+                "lastState": { "terminated": { "exitCode": exit_code, "message": log } },
+            });
+            container_problem(&serde_json::from_value(status).unwrap()).unwrap().message
+        };
+        assert!(message(1).starts_with("container mysql does not run: an earlier line\n"));
+        assert!(message(1).ends_with("\nthe cause"));
+        assert_eq!(message(KILLED), "container mysql was killed with SIGKILL, and the kubelet will start it again");
     }
 }
