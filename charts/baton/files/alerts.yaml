@@ -270,7 +270,7 @@ groups:
       code: NoWritablePrimary
       severity: critical
     annotations:
-      description: Make the intended primary writable.
+      description: Make the intended primary writable with the operation SetWritable, not with SQL.
       runbook_url: docs/analyses.md#nowritableprimary
       summary: "{{ $labels.cluster }}: The cluster has no writable primary."
   - alert: BatonLockedSemiSyncPrimary

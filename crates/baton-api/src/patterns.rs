@@ -23,7 +23,7 @@ const MESSAGES: [(&str, &str); 22] = [
         r"^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$",
         "must be an address with a port, as in the cluster's status.servers, such as db-1:3306 or [2001:db8::1]:3306",
     ),
-    (r"^\S+$", "must be an image without spaces, such as mysql:8.4"),
+    (r"^\S+$", "must be an image without spaces, such as mysql:8.4.10"),
     (r"^https?://", "must be a URL that starts with https:// or http://"),
     (METHOD, "must be GET, POST, PUT, PATCH or DELETE, in upper case"),
     (r"^[a-z0-9]+$", "must be the name of the storage account, not its URL: lower-case letters and digits"),

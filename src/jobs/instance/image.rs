@@ -24,7 +24,7 @@ pub(super) const OLDEST: Version = Version::mysql(8, 0, 27);
 const FOLDERS: [&str; 3] = ["/usr/sbin", "/usr/local/mysql/bin", "/usr/bin"];
 /// Timeout of `--version` and `--validate-config`.
 const TIMEOUT: Duration = Duration::from_secs(120);
-const ADVICE: &str = "set spec.instances.image to an image of MySQL 8.0.27 or later, such as mysql:8.4";
+const ADVICE: &str = "set spec.instances.image to an image of MySQL 8.0.27 or later, such as mysql:8.4.10";
 
 /// The container's `mysqld` and its writable directories.
 #[derive(Debug)]

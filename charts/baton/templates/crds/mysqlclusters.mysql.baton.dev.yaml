@@ -238,7 +238,7 @@ spec:
                     pattern: ^\S+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be an image without spaces, such as mysql:8.4
+                    - message: must be an image without spaces, such as mysql:8.4.10
                       rule: self.matches('^\\S+$')
                   maxRate:
                     description: "Bytes per second that a backup reads from its server, for example 50Mi; at least 1Mi. Default: no limit."
@@ -1366,7 +1366,7 @@ spec:
                     pattern: ^\S+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be an image without spaces, such as mysql:8.4
+                    - message: must be an image without spaces, such as mysql:8.4.10
                       rule: self.matches('^\\S+$')
                   initSql:
                     description: |-

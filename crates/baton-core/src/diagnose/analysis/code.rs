@@ -145,7 +145,7 @@ codes! {
         "Make the server that is not the primary read-only.";
     NoWritablePrimary, "NoWriteableMasterStructureWarning", Critical, Nothing, failure,
         "The cluster has no writable primary.",
-        "Make the intended primary writable.";
+        "Make the intended primary writable with the operation SetWritable, not with SQL.";
     LockedSemiSyncPrimary, "LockedSemiSyncMaster", Critical, Nothing, failure,
         "Commits on the primary are blocked waiting for semi-sync ACKs.",
         "Bring the semi-sync replicas back online. Do not disable semi-sync while commits are waiting.";
