@@ -82,7 +82,7 @@ add() {
 }
 
 # used_volumes: prints the mount points of the volumes that the worker's pods use.
-used_volumes() { inside findmnt --raw --noheadings --types xfs --output TARGET | sed -nE "s|^/var/lib/kubelet/.*/(pvc-[^/]+)\$|$volumes/\1|p" | sort -u; }
+used_volumes() { inside findmnt --raw --noheadings --output TARGET,FSTYPE | sed -nE "s|^/var/lib/kubelet/.*/(pvc-[^/]+) xfs\$|$volumes/\1|p" | sort -u; }
 
 # shellcheck disable=SC2317  # called by wait_until
 holder_ended() { ! in_cluster test -d "/proc/$1"; }
