@@ -94,7 +94,12 @@ fn data_problem(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Observatio
     }
     let errant = errant(input, addr, seen);
     if holds(Rule::ErrantOut) && !errant.is_empty() {
-        return Some(errant_reason(errant.count()));
+        // A former primary has transactions of its own, which the current one normally has too.
+        let unverified = || {
+            let count = counted(errant.count(), "errant transaction");
+            format!("the server may have {count}; Baton cannot compare it with the primary until that responds")
+        };
+        return Some(input.old_set.map_or_else(unverified, |_| errant_reason(errant.count())));
     }
     if let Some(channel) = seen.outside.channels.first().filter(|_| seen.is_multi_source()) {
         return Some(format!("the server also replicates from another cluster, through {}", channel.label()));

@@ -221,6 +221,29 @@ fn errant_writes_do_not_make_a_mariadb_replica_the_most_advanced() {
     assert!(winner == Ok(addr("r2")) && reason.starts_with("promotion rule Prefer"), "the replica only lags: {reason}");
 }
 
+#[test]
+fn transactions_that_could_not_be_compared_are_not_called_errant() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let seen = &mut cluster.server("r1").observation;
+    seen.executed = seen.executed.union(&format!("{}:1-3", seen.identity.uuid).parse().unwrap());
+    let decision = decide(&SelectionInput {
+        old_primary: &addr("p"),
+        old_uuid: None,
+        old: None,
+        old_set: None,
+        replicas: &[(addr("r1"), seen.clone())].into(),
+        absent: &BTreeMap::new(),
+        rejected: &BTreeMap::new(),
+        chosen_before: &BTreeSet::new(),
+        wanted: None,
+        policy: &policy(),
+        semi_sync: true,
+        lossless: true,
+    });
+    let reason = &decision.candidates[0].reason;
+    assert!(decision.outcome.is_err() && reason.contains("may have 3 errant transactions; "), "{reason}");
+}
+
 /// The last probe of `p` shows a feed that is still connecting, so the `server_id` of its source is unknown.
 #[test]
 fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
