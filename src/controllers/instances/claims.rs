@@ -25,6 +25,8 @@ const RESIZE: SignedDuration = SignedDuration::from_secs(900);
 #[derive(Debug, Clone)]
 pub(super) struct ClaimState {
     pub(super) claim: Claim,
+    /// Whether the claim's PersistentVolume has been deleted.
+    pub(super) lost: bool,
     /// Reason why the claim of a removed instance was kept.
     pub(super) retained: Option<String>,
     /// Time after which that claim is deleted.
@@ -74,6 +76,7 @@ pub(super) fn state(claim: &PersistentVolumeClaim, now: Timestamp) -> ClaimState
             default_class: annotation(objects::ANNOTATION_CLASS).is_none(),
             expandable: !stuck,
         },
+        lost: status.phase.as_deref() == Some("Lost"),
         retained: annotation(objects::ANNOTATION_RETAINED).map(str::to_owned),
         delete_after: annotation(objects::ANNOTATION_DELETE_AFTER).and_then(|text| text.parse().ok()),
         owners: claim.owner_references().to_vec(),

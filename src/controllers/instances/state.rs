@@ -19,9 +19,9 @@ use crate::{
         mysql_cluster::instances::{names, status::RevisionStatus},
     },
     core::instances::{
-        cause::Problem,
+        cause::{Cause, Problem},
         protocol::Report,
-        state::{Check, Claim, Instance, Membership, Record, State},
+        state::{Check, Claim, Instance, Membership, Pod, Record, State},
     },
 };
 
@@ -53,6 +53,14 @@ pub(super) async fn reports(managers: &Managers, cluster: &Cluster, observed: &O
 fn address_of(donor: &str, observed: &Observed) -> Option<String> {
     let (name, _) = donor.split_once('.')?;
     Some(observed.pods.values().find(|pod| pod.name == name)?.state.address.as_ref()?.to_string())
+}
+
+/// Returns the pod of an instance. If its volume is gone, that is its problem, whatever the scheduler says.
+fn pod_state(observed: &Observed, number: u32) -> Option<Pod> {
+    let pod = observed.pods.get(&number)?.state.clone();
+    let lost = observed.claims.get(&number).filter(|claim| claim.state.lost);
+    let lost = lost.map(|_| Problem::new(Cause::DataLost, "the PersistentVolume of its claim was deleted"));
+    Some(Pod { problem: lost.or(pod.problem), ..pod })
 }
 
 /// The inputs of the planner's state.
@@ -115,7 +123,7 @@ impl Sources<'_> {
             stored.filter_map(|stored| Some((names::number(name, &stored.name)?, status::record(stored, self.now)))),
         );
         let instance = |(number, (record, last_fault))| {
-            let pod = self.observed.pods.get(&number).map(|pod| pod.state.clone());
+            let pod = pod_state(self.observed, number);
             let address = pod.as_ref().and_then(|pod| pod.address.as_ref());
             let server = |view: &EngineView| {
                 view.server(self.cluster.server_id(number), address, &self.cluster.status.quarantined)
@@ -135,7 +143,7 @@ impl Sources<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{controllers::instances::observe::Found, core::instances::state::Pod};
+    use crate::controllers::instances::observe::Found;
 
     #[test]
     fn donor_that_was_requested_by_name_is_known_by_its_ipv6_address() {

@@ -7,7 +7,7 @@ use crate::{
     fixture::{
         Cluster, holds,
         nodes::{WORKERS, worker},
-        stays,
+        stays, text,
     },
 };
 
@@ -98,6 +98,20 @@ fn lost_volumes_and_a_hung_kubelet_are_healed() {
     cluster.on_volume(&wiped, &["find", ".", "-mindepth", "1", "-delete"]);
     worker("power-on", &WORKERS);
     cluster.wait_for_replacement(&wiped);
+    cluster.heal();
+
+    cluster.case("a node is deleted with its PersistentVolume");
+    let lost = cluster.replicas().remove(0);
+    let node = cluster.node(&lost);
+    let volume = text(&cluster.get("persistentvolumeclaims", &lost).unwrap()["spec"]["volumeName"]);
+    cluster.change(&json!({ "replaceAfter": "30m" }));
+    worker("remove", &[&node]);
+    cluster.kubectl(&["delete", "pv", &volume, "--wait=false"]);
+    cluster.kubectl(&["patch", "pv", &volume, "--patch", r#"{"metadata":{"finalizers":null}}"#]);
+    worker("add", &[&node]);
+    assert!(cluster.problem(&lost, "DataLost").contains("PersistentVolume of its claim"));
+    cluster.wait_for_replacement(&lost);
+    cluster.change(&json!({ "replaceAfter": "20s" }));
     cluster.heal();
 
     cluster.case("a kubelet hangs, so its deleted pod keeps running");

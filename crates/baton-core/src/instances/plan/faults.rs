@@ -32,10 +32,15 @@ pub(super) fn find(state: &State) -> BTreeMap<u32, Problem> {
 fn of_storage(instance: &Instance) -> Option<Problem> {
     let report = instance.report.as_ref();
     let claim = instance.claim.as_ref().filter(|claim| !claim.deleting || instance.pod.is_some());
+    let pod_problem = instance.pod.as_ref().and_then(|pod| pod.problem.as_ref());
     let (cause, message) = match claim {
         None if instance.had_data() => (Cause::DataLost, "the PersistentVolumeClaim was deleted"),
         Some(_) if instance.had_data() && report.is_some_and(|report| !report.has_data) => {
             (Cause::DataLost, "the volume no longer has a data directory")
+        }
+        // The claim has lost its PersistentVolume.
+        Some(_) if report.is_none() && pod_problem.is_some_and(|it| it.cause == Cause::DataLost) => {
+            return pod_problem.cloned();
         }
         Some(claim) if !claim.bound => (
             Cause::ClaimPending,
@@ -48,7 +53,7 @@ fn of_storage(instance: &Instance) -> Option<Problem> {
     };
     let problem = Problem::new(cause, message);
     // A claim that waits for its first consumer stays unbound while the pod cannot be scheduled.
-    let scheduler = instance.pod.as_ref().and_then(|pod| pod.problem.as_ref()).filter(|_| cause == Cause::ClaimPending);
+    let scheduler = pod_problem.filter(|_| cause == Cause::ClaimPending);
     Some(scheduler.map_or(problem, |pod| Problem::new(cause, format!("{message}; {}", pod.message))))
 }
 

@@ -56,7 +56,7 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     };
     // Another instance without data would have the same fault, unless the cause is its node or its copy of the data.
     let bound = instance.claim.as_ref().is_some_and(|claim| claim.bound);
-    let local = matches!(fault.cause, Cause::Unreachable | Cause::PodNotStopped)
+    let local = matches!(fault.cause, Cause::Unreachable | Cause::PodNotStopped | Cause::DataLost)
         || fault.cause == Cause::Unschedulable && bound
         || instance.report.as_ref().is_some_and(|it| it.has_data);
     (instance.had_data() || local) && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
