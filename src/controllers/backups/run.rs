@@ -37,6 +37,8 @@ use crate::{
 
 /// Time after which a backup fails if no pod of its Job has started, so that the next one can run.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+/// Time after the end of a deleted pod's grace period at which its node is assumed to be down.
+const STOP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// Start of the part of a message that outlives the pod of a failed attempt.
 const EARLIER: &str = " (an earlier attempt failed: ";
 
@@ -53,6 +55,8 @@ struct Attempt {
     name: String,
     has_failed: bool,
     created: Option<Time>,
+    /// Time by which the kubelet must have stopped the pod, if that has been deleted.
+    stop_by: Option<Timestamp>,
     address: Option<ServerAddr>,
     /// Reason why the pod does not start.
     problem: Option<String>,
@@ -68,10 +72,16 @@ impl Attempt {
             name: pod.name_any(),
             has_failed: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed")),
             created: pod.creation_timestamp(),
+            stop_by: pod.metadata.deletion_timestamp.as_ref().map(|time| time.0),
             address: archiver::address(pod),
             problem: pod_problem(pod).map(|problem| problem.message),
             ended: ended.and_then(|ended| ended.message.clone().or_else(|| ended.reason.clone())),
         }
+    }
+
+    /// Checks whether the pod is stuck on a dead node. Its Job would wait for it until the deadline.
+    fn is_stuck(&self, now: Timestamp) -> bool {
+        !self.has_failed && self.stop_by.is_some_and(|time| now.duration_since(time) > STOP_TIMEOUT)
     }
 
     fn result(&self) -> Option<BackupResult> {
@@ -119,6 +129,10 @@ pub(super) async fn advance(
         status.start_time.get_or_insert(Time(Timestamp::now()));
     }
     lifecycle::write(client, &backup, status.clone()).await?;
+    if status.phase == BackupPhase::Pending && job.is_some() {
+        // The pod is stuck. The next pass creates another Job.
+        Box::pin(release(client, &backup)).await?;
+    }
     if matches!(status.phase, BackupPhase::Pending | BackupPhase::Running) {
         return Ok(None);
     }
@@ -129,7 +143,7 @@ pub(super) async fn advance(
     Ok(Some(status))
 }
 
-/// Deletes the Job of a failed backup, which keeps a volume for the whole data.
+/// Deletes the Job of a failed or stuck backup, which keeps a volume for the whole data.
 pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
     let jobs: Api<Job> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
     let name = pods::job_name(backup);
@@ -206,6 +220,9 @@ async fn observe(
         return Ok(ended);
     }
     let newest = attempts.pop().unwrap_or_default();
+    if newest.is_stuck(Timestamp::now()) {
+        return Ok((BackupPhase::Pending, format!("starting again, because the node of pod {} is down", newest.name)));
+    }
     let known = status.message.split_once(EARLIER).and_then(|(_, why)| why.strip_suffix(')'));
     let earlier = result.and_then(|result| result.backup.err()).or_else(|| known.map(str::to_owned));
     // Each failed pod keeps a volume for the whole data. It goes once the status has a reason.

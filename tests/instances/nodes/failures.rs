@@ -1,13 +1,17 @@
 //! Nodes that lose power, die or hang. No test helps the cluster to heal.
 
+use baton::testing::storage::{KEY, Storage};
 use serde_json::json;
 
 use crate::{
+    backups::{NODE, repository},
     crashes::{add_paused_recipient, start_slow_clone},
     fixture::{
-        Cluster, holds,
+        Cluster,
+        commands::RUNTIME,
+        holds,
         nodes::{WORKERS, worker},
-        stays, text,
+        stays, text, until,
     },
 };
 
@@ -152,4 +156,22 @@ fn instance_that_loses_its_node_in_a_clone_is_replaced() {
     assert_eq!(cluster.instances().len(), 4);
     cluster.wait_for_no_other_claims();
     cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn backup_starts_again_if_its_node_dies() {
+    let storage = RUNTIME.block_on(Storage::start_at(NODE)).unwrap();
+    storage.bucket("backups").unwrap();
+    let cluster = Cluster::start_on_workers("backup-node", "node", &json!({}));
+    cluster.patch(&json!({ "backup": repository(&cluster, &storage, KEY) }));
+    let spec = until("the pod of the first backup", || {
+        let runs = |pod: &serde_json::Value| {
+            pod["metadata"]["labels"]["mysql.baton.dev/component"] == "backup" && pod["spec"]["nodeName"].is_string()
+        };
+        Ok(cluster.list("pods").into_iter().find(runs).ok_or("there is none")?["spec"].take())
+    });
+    assert!(spec["nodeSelector"]["kubernetes.io/arch"].is_string(), "a clone needs the donor's architecture");
+    worker("power-off", &[&text(&spec["nodeName"])]);
+    cluster.wait("the backup", |object| holds(object, "BackedUp"));
+    assert_eq!(cluster.list("mysqlbackups").len(), 1);
 }
