@@ -6610,6 +6610,15 @@ spec:
                   matchLabels:
                     app.kubernetes.io/name: baton
                     app.kubernetes.io/instance: baton
+      tolerations:
+        - key: node.kubernetes.io/not-ready
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
+        - key: node.kubernetes.io/unreachable
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
       containers:
         - name: baton
           image: "localhost/baton:0.1.0"

@@ -235,6 +235,7 @@ affinity: {}
 # A constraint without a labelSelector selects the operator's pods.
 topologySpreadConstraints: []
 nodeSelector: {}
+# The pods leave a dead node after 10 s, unless a toleration here has the key of its taint, or no key.
 tolerations: []
 podAnnotations: {}
 podLabels: {}

@@ -854,6 +854,14 @@ spec:
       tolerations:
         - key: node-role.kubernetes.io/control-plane
           operator: Exists
+        - key: node.kubernetes.io/not-ready
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
+        - key: node.kubernetes.io/unreachable
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
       containers:
         - name: baton
           image: "registry.example.org/baton@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

@@ -74,10 +74,23 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
       tolerations:
+        {{- with .Values.tolerations }}
         {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- end }}
+        {{- /* Nothing fails over while every replica is on a dead node, and Kubernetes would wait five minutes. */}}
+        {{- $given := list }}
+        {{- range .Values.tolerations }}
+        {{- $given = append $given (.key | default "") }}
+        {{- end }}
+        {{- range list "node.kubernetes.io/not-ready" "node.kubernetes.io/unreachable" }}
+        {{- if not (or (has . $given) (has "" $given)) }}
+        - key: {{ . }}
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
+        {{- end }}
+        {{- end }}
       containers:
         - name: baton
           image: {{ include "baton.image" . | quote }}

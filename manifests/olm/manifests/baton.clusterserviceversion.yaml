@@ -502,6 +502,15 @@ spec:
                   type: RuntimeDefault
               serviceAccountName: baton
               terminationGracePeriodSeconds: 40
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 10
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 10
       permissions:
       - rules:
         - apiGroups:
