@@ -20,7 +20,7 @@ async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Fixtur
     assert_eq!(fixture.cluster("shop").await.metadata.finalizers, None, "an idle cluster has no finalizer");
     fixture.arm_failpoint("STOP after:StopReceiver");
     topology.servers[0].crash().unwrap();
-    fixture.until("frozen", async || fixture.failpoint_fired() && is_frozen(&fixture)).await;
+    fixture.until("frozen", async || fixture.frozen_at_failpoint()).await;
     for (kind, name) in objects {
         fixture.kubernetes.delete(kind, name).await.unwrap();
         let object = fixture.kubernetes.get(kind, name).await.unwrap();
@@ -31,10 +31,6 @@ async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Fixtur
         fixture.until("deleted", async || fixture.kubernetes.get(kind, name).await.unwrap().is_none()).await;
     }
     (fixture, topology)
-}
-
-fn is_frozen(fixture: &Fixture) -> bool {
-    std::fs::read_to_string(format!("/proc/{}/status", fixture.operator.pid())).unwrap().contains("State:\tT")
 }
 
 /// Asserts that one replica is the primary and that the other one replicates from it.

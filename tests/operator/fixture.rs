@@ -132,6 +132,12 @@ impl Fixture {
         std::fs::read_to_string(self.folder.path().join(FAILPOINTS)).unwrap().is_empty()
     }
 
+    /// Checks whether a `STOP` failpoint has taken effect. It fires a moment earlier, and a `SIGCONT` in between is lost.
+    pub fn frozen_at_failpoint(&self) -> bool {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.operator.pid())).unwrap();
+        self.failpoint_fired() && status.contains("State:\tT")
+    }
+
     /// Returns the path of a kubeconfig with exactly the permissions that the chart grants to Jobs.
     pub fn job_kubeconfig(&self) -> String {
         let path = |name: &str| self.folder.path().join(name).to_string_lossy().into_owned();

@@ -141,7 +141,7 @@ async fn blocked_failover_and_read_only_servers_are_recovered() {
     fixture.condition("shop", "FailoverReady", "True", "Ready").await;
     fixture.arm_failpoint("STOP before:StopReceiver");
     topology.servers[0].crash().unwrap();
-    fixture.until("the failover has begun", async || fixture.failpoint_fired()).await;
+    fixture.until("the failover has begun", async || fixture.frozen_at_failpoint()).await;
     topology.servers[2].crash().unwrap();
     let record = continue_until_blocked(&mut fixture).await;
 

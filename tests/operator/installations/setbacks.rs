@@ -37,7 +37,7 @@ async fn only_record(site: &Site) -> Value {
 
 /// Kills a server between its epoch write and the statement that makes it writable.
 async fn kill_after_epoch_write(site: &mut Site, index: usize) {
-    site.fixture.until("writing the epoch row", async || site.fixture.failpoint_fired()).await;
+    site.fixture.until("writing the epoch row", async || site.fixture.frozen_at_failpoint()).await;
     site.kill(index);
     site.fixture.operator.signal(Signal::Continue).unwrap();
 }
