@@ -16,6 +16,7 @@ mod missing_record;
 mod operation;
 mod own_transactions;
 mod publish;
+mod quarantine;
 mod relocation;
 mod requests;
 mod semi_sync;
@@ -105,6 +106,7 @@ pub struct Cluster<W> {
 
     // The leader's work in progress.
     recovery: RecoveryState<W>,
+    quarantine_delay: quarantine::Delay,
     relocations: Relocations,
     operations: Operations,
     actions: Actions,
@@ -149,6 +151,7 @@ impl<W: ClusterPorts> Cluster<W> {
             requests,
             snapshot,
             recovery: RecoveryState::new(now),
+            quarantine_delay: quarantine::Delay::default(),
             relocations: Relocations::default(),
             operations: Operations::default(),
             actions: Actions::default(),
@@ -282,6 +285,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
+        self.await_comparison(now, &mut view);
         if until.is_some() {
             self.defer_quarantine(now, &mut view);
         }

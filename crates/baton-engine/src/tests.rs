@@ -234,6 +234,49 @@ async fn discovered_replica_is_probed_immediately() {
     assert_eq!(task.clock.now().since_ms(before), 0);
 }
 
+/// Starts a task that sees another process's recovery, and whose replica `r1` has a transaction that `p` lacks.
+async fn errant_during_recovery() -> Harness {
+    let mut task = Harness::start().await;
+    task.settle().await;
+    task.inputs.1.send_modify(|history| history.unfinished = Some("shop-1".to_owned()));
+    sleep(Duration::from_millis(1)).await;
+    let replica = &mut task.seen.server("r1").observation;
+    replica.executed = replica.executed.union(&snapshot::transactions(3, 1));
+    task.settle().await;
+    task
+}
+
+fn quarantined(task: &Harness) -> usize {
+    task.view.borrow().as_ref().unwrap().quarantined.len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn replica_is_quarantined_only_by_a_comparison_after_the_recovery() {
+    for adopted in [true, false] {
+        let mut task = errant_during_recovery().await;
+        assert_eq!(quarantined(&task), 0);
+        task.inputs.1.send_modify(|history| history.unfinished = None);
+        sleep(Duration::from_millis(300)).await;
+        assert_eq!(quarantined(&task), 0);
+        if adopted {
+            task.seen.server("p").observation.executed = task.seen.server("r1").observation.executed.clone();
+        }
+        task.settle().await;
+        assert_eq!(quarantined(&task), usize::from(!adopted));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_that_does_not_end_delays_a_quarantine_only_briefly() {
+    let mut task = errant_during_recovery().await;
+    for count in 2..6 {
+        let replica = &mut task.seen.server("r1").observation;
+        replica.executed = replica.executed.union(&snapshot::transactions(3, count));
+        task.settle().await;
+    }
+    assert_eq!(quarantined(&task), 1);
+}
+
 #[tokio::test(start_paused = true)]
 async fn pause_of_the_task_is_detected_at_the_next_tick() {
     let mut task = Harness::start().await;

@@ -3,16 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Cluster;
-use crate::ports::ClusterPorts;
-use baton_core::{
-    maintain::housekeeping,
-    model::{action::Action, id::ServerAddr, time::Mono},
-    report::status::ClusterView,
-};
+use baton_core::model::{action::Action, id::ServerAddr, time::Mono};
 
-/// Longest time for which a quarantine waits for the check of its transactions, in milliseconds.
-const QUARANTINE_WAIT_MS: u64 = 10_000;
 /// Number of failures after which a check is repeated only rarely, and the pause before each such attempt, in
 /// milliseconds.
 const FAILURES_MAX: u32 = 5;
@@ -56,6 +48,16 @@ impl OwnChecks {
         self.find(server, action).is_none_or(|check| !check.done && check.retry_at <= now)
     }
 
+    /// Returns whether an action is a check that has succeeded.
+    pub(super) fn is_done(&self, server: &ServerAddr, action: &Action) -> bool {
+        self.find(server, action).is_some_and(|check| check.done)
+    }
+
+    /// Forgets the checks of the servers that have left the cluster.
+    pub(super) fn retain(&mut self, is_member: impl Fn(&ServerAddr) -> bool) {
+        self.latest.retain(|(addr, _), _| is_member(addr));
+    }
+
     /// Notes that an action has started on `server`.
     pub(super) fn started(&mut self, now: Mono, server: &ServerAddr, action: &Action) {
         let Some(subject) = subject(server, action) else { return };
@@ -70,27 +72,6 @@ impl OwnChecks {
         (check.done, check.failures) = (done, check.failures.saturating_add(1));
         if check.failures >= FAILURES_MAX {
             check.retry_at = now.plus_ms(RETRY_MS);
-        }
-    }
-}
-
-impl<W: ClusterPorts> Cluster<W> {
-    /// Takes the servers out of the quarantine whose errant transactions are about to be checked. An export or a
-    /// replacement must not start for Baton's own rows. Their earlier entries in the status are kept meanwhile.
-    pub(super) fn defer_quarantine(&mut self, now: Mono, view: &mut ClusterView) {
-        let servers = &self.snapshot.servers;
-        self.actions.own_checks.latest.retain(|(addr, _), _| servers.contains_key(addr));
-        if view.quarantined.is_empty() {
-            return;
-        }
-        for planned in housekeeping::adoptions(&self.snapshot, &self.desired.policy, self.history.last.as_ref()) {
-            let Action::AdoptOwnTransactions { from, .. } = &planned.action else { continue };
-            let done = self.actions.own_checks.find(&planned.server, &planned.action).is_some_and(|check| check.done);
-            let since = servers.get(from).and_then(|state| state.errant_since);
-            if !done && since.is_some_and(|since| now.since_ms(since) < QUARANTINE_WAIT_MS) {
-                view.quarantined.retain(|entry| entry.server != *from);
-                view.unjudged.insert(from.clone());
-            }
         }
     }
 }
