@@ -7,7 +7,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, ResourceExt,
-    api::{DeleteParams, PostParams},
+    api::{DeleteParams, PostParams, Preconditions},
 };
 
 use super::{
@@ -129,16 +129,17 @@ pub(super) async fn advance(
         status.start_time.get_or_insert(Time(Timestamp::now()));
     }
     lifecycle::write(client, &backup, status.clone()).await?;
-    if status.phase == BackupPhase::Pending && job.is_some() {
+    let job = job.filter(|job| pods::is_owned(job, &backup));
+    if let Some(job) = job.as_ref().filter(|_| status.phase == BackupPhase::Pending) {
         // The pod is stuck. The next pass creates another Job.
-        Box::pin(release(client, &backup)).await?;
+        delete(&jobs, job).await?;
     }
     if matches!(status.phase, BackupPhase::Pending | BackupPhase::Running) {
         return Ok(None);
     }
     // This frees the volume. If it fails, the Job's time to live does that.
-    if !keep_job && job.is_some_and(|job| pods::is_owned(&job, &backup)) {
-        drop(Box::pin(call("delete the backup's Job", jobs.delete(&name, &DeleteParams::background()))).await);
+    if let Some(job) = job.filter(|_| !keep_job) {
+        drop(delete(&jobs, &job).await);
     }
     Ok(Some(status))
 }
@@ -148,10 +149,16 @@ pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(),
     let jobs: Api<Job> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
     let name = pods::job_name(backup);
     let job = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
-    if job.is_some_and(|job| pods::is_owned(&job, backup)) {
-        Box::pin(call("delete the backup's Job", jobs.delete(&name, &DeleteParams::background()))).await?;
+    match job.filter(|job| pods::is_owned(job, backup)) {
+        Some(job) => delete(&jobs, &job).await,
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// Deletes exactly this Job. Another leader may have created the next one under the same name.
+async fn delete(jobs: &Api<Job>, job: &Job) -> Result<(), CallError> {
+    let params = DeleteParams::background().preconditions(Preconditions { uid: job.uid(), resource_version: None });
+    Box::pin(call("delete the backup's Job", jobs.delete(&job.name_any(), &params))).await.map(drop)
 }
 
 async fn start(
