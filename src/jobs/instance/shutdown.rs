@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{backup::shutdown, core::instances::protocol::Phase};
 
-/// Time for the operator's switchover to make a primary read-only.
-const SWITCHOVER: Duration = Duration::from_secs(20);
+/// Time for the operator's switchover to make a primary read-only. The operator repeats failed checks for 30 s.
+const SWITCHOVER: Duration = Duration::from_secs(35);
 /// Further time for the replicas to move to the new primary, and for this server to become a replica.
 const REPOINT: Duration = Duration::from_secs(5);
 /// Time for routing to stop sending clients to a replica.
