@@ -282,6 +282,34 @@ async fn clone_is_refused_if_the_recipient_has_changed() {
     assert!(statements.contains("IS_USED_LOCK") && !statements.contains("IDENTIFIED BY 'baton'"), "{statements}");
 }
 
+#[tokio::test]
+async fn fence_does_not_hide_that_a_user_turned_semi_sync_off() {
+    for series in [Series::Mysql80, Series::Mysql84, Series::Mysql97] {
+        let more = vec!["--plugin-load-add=semisync_source.so".to_owned()];
+        let topology =
+            Topology::start(&Options { durable: false, boots_read_only: false, more, ..Options::new(series, 0) })
+                .await
+                .unwrap();
+        let (old, acts) = (&topology.servers[0], Acts::new(with("operator")));
+        old.query("CREATE USER operator IDENTIFIED BY 'operator'").await.unwrap();
+        old.query("GRANT ALL ON *.* TO operator").await.unwrap();
+        let only_baton = async || {
+            let mut session = Cloner::connect(old.addr(), &with("operator"), &clock()).await.unwrap();
+            session.inspect(None).await.unwrap().facts.set_only_by_baton
+        };
+        let as_user = async |setting: &str| drop(old.query(&format!("SET GLOBAL {setting}")).await.unwrap());
+        assert!(!only_baton().await, "{series:?} has not been fenced");
+        as_user("rpl_semi_sync_source_enabled = ON").await;
+        acts.act(old.addr(), Action::Fence).await;
+        assert!(only_baton().await, "{series:?}");
+        as_user("super_read_only = ON").await;
+        assert!(!only_baton().await, "{series:?}");
+        as_user("rpl_semi_sync_source_enabled = OFF").await;
+        acts.act(old.addr(), Action::Fence).await;
+        assert!(!only_baton().await, "{series:?}");
+    }
+}
+
 /// The documented failover account cannot clone. After the grants that the error messages name, it can.
 #[tokio::test]
 async fn missing_clone_privileges_are_reported_as_grant_statements() {

@@ -117,6 +117,7 @@ impl Cloner {
         Ok(Facts {
             plugin: is_true(&plugin, "active"),
             closed_since_start: is_true(&plugin, "closed"),
+            set_only_by_baton: is_true(&plugin, "own"),
             blocks_ddl: is_true(&plugin, "blocks"),
             binlog_filtered: ["Binlog_Do_DB", "Binlog_Ignore_DB"]
                 .into_iter()

@@ -90,6 +90,7 @@ impl EngineView {
             whole
                 && self.is_caught_up(seen)
                 && !self.is_quarantined(addr)
+                && self.state.view.as_ref().is_none_or(|view| !view.unjudged.contains(*addr))
                 && self.state.policy.exclusion_reason(addr).is_none()
         };
         let donors = responding.iter().filter(usable).copied().chain(self.primary());
@@ -201,6 +202,7 @@ impl EngineView {
             Some(rebuild) if rebuild.state == RebuildState::Running => Some(Errant::Rebuilding),
             Some(rebuild) if rebuild.began.is_some() => Some(Errant::Kept),
             _ if !self.is_quarantined(addr) => None,
+            Some(rebuild) if rebuild.state == RebuildState::Failed => Some(Errant::Kept),
             _ if unconfirmed && self.state.policy.failover.rebuild => Some(Errant::Rebuildable),
             _ => Some(Errant::Kept),
         }

@@ -33,8 +33,9 @@ pub(super) fn expiry(
     let quarantined = &cluster.status.quarantined;
     let unconfirmed = quarantined.iter().all(|entry| entry.acknowledged == AcknowledgedStatus::Impossible);
     let address = instance.pod.as_ref().and_then(|pod| Some(pod.address.as_ref()?.to_string()));
-    let judged = instance.server.as_ref().is_none_or(|server| server.errant.is_none())
-        || quarantined.iter().any(|entry| Some(&entry.address) == address.as_ref());
+    let judged =
+        instance.server.as_ref().is_none_or(|server| server.errant.is_none() && (server.redundant || !server.responds))
+            || quarantined.iter().any(|entry| Some(&entry.address) == address.as_ref());
     let known = instance.record.revision.is_some();
     let whole = |record: &MysqlFailover| recovery_of(record).map_or(record.status.is_none(), |it| lost_nothing(&it));
     let lossless = records.iter().all(whole) && covers_fault(cluster, instance, records, now);
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failover_that_proves_it_lost_nothing() {
+    fn promotion_counts_as_lossless_only_if_its_record_proves_it() {
         let mut record = recovery(1, "operator", &"192.0.2.1:3306".parse().unwrap());
         assert!(lost_nothing(&record), "no other server was promoted");
         (record.phase, record.lost) = (Phase::Succeeded, Some(Loss::None));

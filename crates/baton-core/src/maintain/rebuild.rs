@@ -98,7 +98,7 @@ impl Rebuild {
 pub enum Refusal {
     /// A precondition does not hold. It may or may not come to hold by itself.
     Waits(String),
-    /// A user must change the configuration of a server.
+    /// A user must change the configuration of a server. An instance is replaced instead.
     Unfit(String),
     /// The errant transactions may have been confirmed to clients, so the server is never rebuilt automatically.
     Doubt(String),
@@ -115,6 +115,9 @@ pub struct Facts {
     pub plugin: bool,
     /// Whether the server's own configuration has kept `super_read_only` on since it started.
     pub closed_since_start: bool,
+    /// Whether Baton's account has set semi-sync, and was the last to set each variable of it and of read-only mode.
+    #[doc(hidden)]
+    pub set_only_by_baton: bool,
     /// Whether `binlog-do-db` or `binlog-ignore-db` is set.
     pub binlog_filtered: bool,
     /// Whether the server blocks DDL while it is a donor (`clone_block_ddl`).
@@ -316,6 +319,25 @@ const REJOINED: &str = "the old primary has gained transactions since the failov
 const CLEAN_SHUTDOWN: &str =
     "the old primary may have shut down cleanly, which confirms commits that still wait for a semi-sync ACK";
 
+const NOT_RESTARTED: &str =
+    "the old primary was fenced without a restart, so it is not overwritten; Baton replaces the instance";
+
+/// Returns the refusal for a server that was made read-only at runtime.
+///
+/// An instance always starts read-only, so this one kept running through the failover, or a user made it writable. In
+/// the first case the record still proves that its errant transactions are unconfirmed, unless a user released them.
+fn refuse_fenced(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Refusal {
+    let (look, facts) = (&recipient.look, &recipient.facts);
+    let unchanged = inputs.replaced.zip(inputs.one.extra.as_ref()).is_some_and(|((uuid, promoted), exported)| {
+        uuid == look.identity.uuid && promoted.union(exported).contains(&look.executed)
+    });
+    if inputs.policy.is_instance(&inputs.one.server) && unchanged && facts.set_only_by_baton && !facts.stopped {
+        Refusal::Unfit(NOT_RESTARTED.to_owned())
+    } else {
+        Refusal::Doubt(MAYBE_WRITABLE.to_owned())
+    }
+}
+
 /// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
 /// checks that its version is unchanged and its binary log is unfiltered.
 fn check_read_only(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Result<(), Refusal> {
@@ -329,7 +351,7 @@ fn check_read_only(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Resul
         () if !probe.settings.read_only || !probe.settings.super_read_only => {
             Err(waits(format!("super_read_only is off on {server}")))
         }
-        () if !recipient.facts.closed_since_start => Err(Refusal::Doubt(MAYBE_WRITABLE.to_owned())),
+        () if !recipient.facts.closed_since_start => Err(refuse_fenced(inputs, recipient)),
         () if recipient.facts.binlog_filtered => Err(waits(format!(
             "{server} filters its binary log (binlog-do-db, binlog-ignore-db), so the export may be incomplete"
         ))),

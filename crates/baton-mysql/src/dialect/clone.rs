@@ -21,13 +21,21 @@ const READ_ONLY_SINCE_START: &str = "(@@global.super_read_only AND (SELECT COUNT
                                   WHERE VARIABLE_NAME = 'super_read_only' AND VARIABLE_SOURCE IN ('COMMAND_LINE', \
                                   'GLOBAL', 'SERVER', 'EXPLICIT', 'EXTRA', 'LOGIN', 'PERSISTED')) = 1)";
 
-/// Builds the query for four facts: whether the clone plugin is active, the current account, whether `super_read_only`
-/// has been on since startup, and whether `clone_block_ddl` blocks DDL during a clone.
+/// SQL condition that is true if the current user made the last runtime change to every variable that keeps commits from
+/// being confirmed, and these changes include turning semi-sync on or off.
+const SET_ONLY_BY_CURRENT_USER: &str = "(SELECT MIN(SET_USER <=> SUBSTRING_INDEX(CURRENT_USER(), '@', 1)) \
+    AND MAX(VARIABLE_NAME = 'rpl_semi_sync_source_enabled') FROM performance_schema.variables_info \
+    WHERE VARIABLE_SOURCE = 'DYNAMIC' AND (VARIABLE_NAME IN ('read_only', 'super_read_only', 'offline_mode') \
+    OR VARIABLE_NAME LIKE 'rpl_semi_sync_source%'))";
+
+/// Builds the query for five facts: whether the clone plugin is active, the current account, whether `super_read_only`
+/// has been on since startup, whether only this account has fenced the server, and whether `clone_block_ddl` blocks DDL during a clone.
 #[must_use]
 pub fn facts() -> String {
     format!(
         "SELECT (SELECT COUNT(*) FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone' \
          AND PLUGIN_STATUS = 'ACTIVE') AS active, CURRENT_USER() AS account, {READ_ONLY_SINCE_START} AS closed, \
+         {SET_ONLY_BY_CURRENT_USER} AS own, \
          (SELECT COUNT(*) FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'clone_block_ddl' \
          AND VARIABLE_VALUE = 'ON') AS blocks"
     )

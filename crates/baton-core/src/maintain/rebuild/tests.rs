@@ -7,7 +7,7 @@ use super::*;
 use crate::{
     model::{
         observation::{Downstream, Receiver, SemiSyncSource},
-        policy::Policy,
+        policy::{InstanceRole, Policy, ServerFacts},
     },
     testing::snapshot::{Cluster, addr, policy, transactions, uuid},
 };
@@ -37,6 +37,7 @@ fn facts() -> Facts {
     Facts {
         plugin: true,
         closed_since_start: true,
+        set_only_by_baton: true,
         binlog_filtered: false,
         blocks_ddl: false,
         alike: [("innodb_page_size".to_owned(), "16384".to_owned())].into(),

@@ -54,7 +54,10 @@ impl ActionContext<'_> {
         }
         // A commit or a rollback that hangs keeps the server from becoming read-only. Until the fence is repeated, only
         // semi-sync keeps an administrator's commits from being confirmed.
-        self.set_semi_sync_source(hangs).await?;
+        // If a user has turned semi-sync off, setting it again would hide that from the decision about a rebuild.
+        if hangs || !self.version().has_offline_mode() || !matches!(self.semi_sync_source_is_on().await, Ok(false)) {
+            self.set_semi_sync_source(hangs).await?;
+        }
         if !hangs {
             self.make_read_only().await?;
         }
@@ -65,11 +68,15 @@ impl ActionContext<'_> {
     /// it would confirm their commits.
     async fn block_administrators(&mut self) -> Result<(), Failed> {
         self.kill_clients().await?;
-        let Some(naming) = self.semi_sync_naming() else { return Ok(()) };
-        if !self.query_ids("the query for semi-sync", &semi_sync::source_enabled(naming)).await?.contains(&1) {
+        if !self.semi_sync_source_is_on().await? {
             return Ok(());
         }
         self.release_commits_behind_read_only(true, READ_ONLY_WAIT).await
+    }
+
+    async fn semi_sync_source_is_on(&mut self) -> Result<bool, Failed> {
+        let Some(naming) = self.semi_sync_naming() else { return Ok(false) };
+        Ok(self.query_ids("the query for semi-sync", &semi_sync::source_enabled(naming)).await?.contains(&1))
     }
 
     async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {

@@ -31,6 +31,30 @@ fn server_that_may_have_confirmed_commits_is_not_rebuilt() {
 }
 
 #[test]
+fn instance_that_only_baton_fenced_is_not_rebuilt_and_casts_no_doubt() {
+    let resumed = |change: Change| {
+        refusal(|fixture| {
+            let instance = ServerFacts { instance: Some(InstanceRole::Member), ..ServerFacts::default() };
+            fixture.policy.servers.insert(addr("x"), instance);
+            fixture.seen("x").facts.closed_since_start = false;
+            change(fixture);
+        })
+    };
+    assert!(resumed(|_| {}).starts_with("unfit: the old primary was fenced without a restart"));
+    let doubts: [Change; 5] = [
+        |fixture| fixture.seen("x").facts.set_only_by_baton = false,
+        |fixture| fixture.seen("x").facts.stopped = true,
+        |fixture| fixture.one.extra = Some(transactions(4, 2)),
+        |fixture| fixture.promoted = transactions(1, 1),
+        |fixture| fixture.replaced = Some(uuid(5)),
+    ];
+    for change in doubts {
+        let message = resumed(change);
+        assert!(message.starts_with("doubt: "), "{message}");
+    }
+}
+
+#[test]
 fn cloning_the_primary_requires_a_replication_account() {
     let alone = |fixture: &mut Fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x"));
     assert_eq!(donor(alone).0, "p:3306");
