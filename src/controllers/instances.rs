@@ -22,6 +22,7 @@ pub(crate) mod members;
 mod nodes;
 mod objects;
 pub(super) mod observe;
+mod operator_pods;
 mod options;
 mod placement;
 mod pod;
@@ -105,16 +106,21 @@ pub(crate) async fn run(
     settings: Option<InstanceSettings>,
     namespaces: Vec<String>,
     reads_nodes: bool,
+    own_pod: ObjectRef<Pod>,
     known: watch::Receiver<Known>,
 ) {
     loop {
         shared.wait_until_leads(true).await;
         let client = (reads_nodes && settings.is_some()).then(|| shared.low_priority_client.clone());
+        // The operator may read pods only in the namespaces that it watches.
+        let own_namespace = own_pod.namespace.as_ref().filter(|it| namespaces.is_empty() || namespaces.contains(it));
+        let pods = client.clone().zip(own_namespace).map(|(client, namespace)| Api::namespaced(client, namespace));
         let listed = watch::Sender::default();
         let nodes = reads_nodes.then(|| listed.subscribe());
         tokio::select! {
             () = control(&shared, settings.clone(), &namespaces, nodes, known.clone()) => return,
             never = nodes::watch(client, &listed) => match never {},
+            never = operator_pods::watch(pods, &own_pod.name, &listed) => match never {},
             () = shared.wait_until_leads(false) => {}
         }
     }

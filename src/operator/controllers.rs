@@ -1,5 +1,6 @@
 //! Starts the controllers that are outside the failover path.
 
+use kube::runtime::reflector::ObjectRef;
 use tokio::sync::watch;
 
 use super::Settings;
@@ -30,8 +31,16 @@ impl Controllers {
     pub(super) fn start(&self, shared: &Shared) -> Vec<Task> {
         let (settings, namespaces, known) =
             (&self.settings, || self.settings.namespaces.clone(), || self.known.clone());
+        let own_pod = ObjectRef::new(&settings.pod_name).within(&settings.lease_namespace);
         let mut tasks = vec![
-            spawn(instances::run(shared.clone(), settings.instances.clone(), namespaces(), settings.nodes, known())),
+            spawn(instances::run(
+                shared.clone(),
+                settings.instances.clone(),
+                namespaces(),
+                settings.nodes,
+                own_pod,
+                known(),
+            )),
             spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), known())),
         ];
         tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), known()))));

@@ -1,6 +1,10 @@
 //! Watches the nodes, and decides which of them admit a cluster's pods.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    sync::Arc,
+};
 
 use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration};
 use kube::{Api, Client, ResourceExt};
@@ -14,8 +18,13 @@ pub(super) const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
 const DRAIN_TAINTS: [&str; 3] =
     ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
 
-/// All nodes, or none before they have been listed.
-pub(super) type Listed = Arc<Vec<Node>>;
+/// What is known of the nodes. Each part is empty until it has been listed.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Listed {
+    pub(super) all: Arc<Vec<Node>>,
+    /// The nodes that run a pod of the operator.
+    pub(super) operators: BTreeSet<String>,
+}
 
 /// Keeps `listed` up to date.
 pub(super) async fn watch(client: Option<Client>, listed: &watch::Sender<Listed>) -> Infallible {
@@ -23,7 +32,7 @@ pub(super) async fn watch(client: Option<Client>, listed: &watch::Sender<Listed>
     loop {
         nodes.changed("Node").await;
         if nodes.complete_with(&nodes) {
-            listed.send_replace(Arc::new(nodes.objects().cloned().collect()));
+            listed.send_modify(|listed| listed.all = Arc::new(nodes.objects().cloned().collect()));
         }
     }
 }

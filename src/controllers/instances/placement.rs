@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use k8s_openapi::{
-    api::core::v1::{Node, PodSpec, PodTemplateSpec},
+    api::core::v1::{PodSpec, PodTemplateSpec},
     apimachinery::pkg::apis::meta::v1::Condition,
 };
 use tokio::time::Instant;
@@ -42,10 +42,21 @@ pub(super) struct Spreading {
 
 impl Spreading {
     /// Returns the nodes for the next plan.
-    pub(super) fn nodes(&mut self, listed: &[Node], cluster: &Cluster, observed: &Observed, state: &State) -> Nodes {
+    pub(super) fn nodes(
+        &mut self,
+        listed: &nodes::Listed,
+        cluster: &Cluster,
+        observed: &Observed,
+        state: &State,
+    ) -> Nodes {
         let pod = scheduling(cluster);
         let placements = state.instances.iter().map(|it| (it.number, placement(observed, it.number))).collect();
-        let nodes = Nodes { all: nodes::for_planner(listed, &pod), placements, ..Nodes::default() };
+        let nodes = Nodes {
+            all: nodes::for_planner(&listed.all, &pod),
+            placements,
+            operators: listed.operators.clone(),
+            ..Nodes::default()
+        };
         // With the user's own rules, Baton cannot know which nodes are better.
         let own_rules = pod.affinity.is_some_and(|it| it.pod_anti_affinity.is_some() || it.pod_affinity.is_some());
         if !own_rules && state.instances.iter().all(Instance::works) {

@@ -10,7 +10,7 @@ use crate::{
         Cluster,
         commands::RUNTIME,
         holds,
-        nodes::{WORKERS, worker},
+        nodes::{WORKERS, pin_operator, worker},
         stays, text, until,
     },
 };
@@ -127,6 +127,18 @@ fn lost_volumes_and_a_hung_kubelet_are_healed() {
     cluster.settle();
     worker("heal", &[&node]);
     cluster.assert_no_row_is_lost();
+}
+
+#[test]
+fn operator_that_would_die_with_the_primary_is_reported() {
+    let cluster = Cluster::start_on_workers("operator", "node", &json!({}));
+    let node = cluster.node(&cluster.primary());
+    pin_operator(Some(&node));
+    for kind in ["SurvivesNodeLoss", "SurvivesZoneLoss"] {
+        assert!(cluster.wait_for_reason(kind, "SharedWithOperator").contains("every pod of the operator"));
+    }
+    pin_operator(None);
+    cluster.wait_for_reason("SurvivesNodeLoss", "Spread");
 }
 
 #[test]

@@ -57,11 +57,29 @@ pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
             return verdict(Some(false), reason, format!("the loss of {kind} {name}, which runs {names}, {effect}"));
         }
     }
+    let primary = working.iter().find(|instance| instance.is_primary()).and_then(|instance| place(instance));
+    if let Some(name) = primary.filter(|name| has_all_operators(nodes, domain, name)) {
+        let message = format!(
+            "the loss of {kind} {name}, which runs the primary and every pod of the operator, would stop writes until \
+             Kubernetes has started another; run an operator replica elsewhere"
+        );
+        return verdict(Some(false), "SharedWithOperator", message);
+    }
     verdict(
         Some(true),
         "Spread",
         format!("the loss of one {kind} would neither stop writes nor lose a confirmed commit"),
     )
+}
+
+/// Checks whether the node or zone `name` has every pod of the operator that could run a failover.
+fn has_all_operators(nodes: &Nodes, domain: Domain, name: &str) -> bool {
+    let places = nodes
+        .all
+        .iter()
+        .filter(|(node, it)| it.ready && nodes.operators.contains(*node))
+        .map(|(node, it)| if domain == Domain::Node { Some(node.as_str()) } else { it.zone.as_deref() });
+    places.collect::<BTreeSet<_>>() == [Some(name)].into()
 }
 
 /// Returns the reason and the description of the harm, if the instances `lost` fail and `left` others remain.

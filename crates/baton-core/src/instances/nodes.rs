@@ -11,6 +11,8 @@ pub struct Nodes {
     pub all: BTreeMap<String, Node>,
     /// The place of each instance, by number.
     pub placements: BTreeMap<u32, Placement>,
+    /// The nodes that run a pod of the operator. Empty if they are unknown.
+    pub operators: BTreeSet<String>,
     /// Whether an instance may be moved away from another one now.
     pub spreads: bool,
     /// The instances whose pods have already been deleted for that purpose.

@@ -171,6 +171,19 @@ fn primary_that_the_kubelet_stops_loses_its_pod() {
 }
 
 #[test]
+fn failover_needs_an_operator_that_survives_the_primary() {
+    let (state, mut nodes) = cluster(&["a", "b", "c"]);
+    let mut reasons = |operators: &[&str]| {
+        nodes.operators = operators.iter().map(|name| (*name).to_owned()).collect();
+        [Domain::Node, Domain::Zone].map(|it| predict(&state, &nodes, it).reason)
+    };
+    assert_eq!(reasons(&["a", "b"]), ["Spread"; 2]);
+    assert_eq!(reasons(&["b"]), ["Spread"; 2]);
+    assert_eq!(reasons(&["a"]), ["SharedWithOperator"; 2]);
+    assert_eq!(reasons(&["a", "removed"]), ["SharedWithOperator"; 2]);
+}
+
+#[test]
 fn prediction_names_what_a_loss_would_do() {
     let reasons =
         |(state, nodes): (State, Nodes)| [Domain::Node, Domain::Zone].map(|it| predict(&state, &nodes, it).reason);
