@@ -122,7 +122,11 @@ fn change_account(
     let user = policy.instances.replication_user.as_ref()?;
     let direct = |channel: &&Channel| snapshot.source_of(channel) == Some(primary) && channel.applier_running;
     let channels = replicas.iter().filter_map(|(addr, seen)| Some((*addr, seen.channels.first().filter(direct)?)));
-    let connecting = |channel: &Channel| channel.receiver == Receiver::Connecting && channel.receiver_error.is_none();
+    // If the primary rejects the new account, no further replica may lose its connection.
+    let connecting = |channel: &Channel| {
+        channel.receiver == Receiver::Connecting
+            && (channel.receiver_error.is_none() || channel.setup.user.as_ref() == Some(user))
+    };
     let outdated = |channel: &Channel| {
         channel.receiver != Receiver::Stopped && channel.setup.user.as_ref().is_some_and(|used| used != user)
     };

@@ -235,7 +235,10 @@ fn replicas_change_their_account_one_at_a_time() {
     assert_eq!((fixture.action("r1"), fixture.action("r2")), (Some(repoint(None)), None));
     (fixture.channel("r1").setup.user, fixture.channel("r1").receiver) = (Some("new".to_owned()), Receiver::Connecting);
     assert_eq!(fixture.action("r2"), None);
-    fixture.channel("r1").receiver = Receiver::Running;
+    fixture.channel("r1").receiver_error =
+        Some(crate::model::observation::ThreadError { code: 1045, message: String::new() });
+    assert_eq!(fixture.action("r2"), None, "the primary rejects the new account");
+    (fixture.channel("r1").receiver, fixture.channel("r1").receiver_error) = (Receiver::Running, None);
     assert_eq!(fixture.action("r2"), Some(repoint(None)));
     fixture.channel("r2").receiver = Receiver::Stopped;
     assert_eq!(fixture.action("r2"), None, "a stopped receiver stays stopped");
