@@ -51,6 +51,24 @@ fn changes_without_the_binary_log_reach_new_replicas() {
 }
 
 #[test]
+fn writes_resume_after_an_account_statement_has_locked_out_the_replicas() {
+    let cluster = Cluster::start("lockout", &json!({}));
+    let (primary, replicas) = (cluster.primary(), cluster.replicas());
+    cluster.patch(&json!({ "paused": true }));
+    cluster.wait("the pause", |object| condition(object, "FailoverReady")["reason"] == "Paused");
+    replicas.iter().for_each(|replica| drop(cluster.sql(replica, "STOP REPLICA IO_THREAD")));
+    let create = "mysql --defaults-file=/run/baton/client.cnf -e 'CREATE USER late' >/dev/null 2>&1 & sleep 2";
+    cluster.kubectl(&["exec", &primary, "--container=mysql", "--", "sh", "-c", create]);
+    replicas.iter().for_each(|replica| drop(cluster.sql(replica, "START REPLICA IO_THREAD")));
+    cluster.patch(&json!({ "paused": false }));
+
+    cluster.wait_for_event("ServerRestarted", "from logging in");
+    cluster.writes();
+    cluster.settle();
+    cluster.assert_no_row_is_lost();
+}
+
+#[test]
 fn tables_and_accounts_are_repaired() {
     let cluster = Cluster::start("repairs", &json!({}));
     let (instances, admin, operator) =

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{
     manager::Manager,
     power,
-    sql::{Sql, SqlError},
+    sql::{KeptSession, Sql, SqlError},
     status::Role,
 };
 use crate::core::instances::{
@@ -21,8 +21,8 @@ use crate::core::instances::{
 
 /// Number of consecutive failed rounds from which the failure is reported.
 const FAILURES_MAX: u32 = 3;
-/// Time for which commits on a donor must have lacked their semi-sync replicas before it is restarted.
-const BLOCKED_DONOR: Duration = Duration::from_secs(5);
+/// Time for which waiting commits must have blocked a clone or all logins before the server is restarted.
+const BLOCKED: Duration = Duration::from_secs(5);
 /// Ratio of the pause after a scan of the tables to the duration of that scan.
 const SCAN_PAUSE_FACTOR: u32 = 50;
 
@@ -39,6 +39,10 @@ const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VARIAB
     VARIABLE_VALUE < @@global.rpl_semi_sync_source_wait_for_replica_count)) = 2 FROM performance_schema.global_status \
     WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_source_clients')";
 
+/// Selects whether an account statement holds the lock that every login needs.
+const LOGINS_WAIT: &str = "SELECT COUNT(*) > 0 FROM performance_schema.metadata_locks \
+    WHERE OBJECT_TYPE = 'ACL CACHE' AND LOCK_TYPE = 'EXCLUSIVE' AND LOCK_STATUS = 'GRANTED'";
+
 /// The state that one round passes to the next.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -46,6 +50,11 @@ pub(super) struct History {
     failures: u32,
     /// Time since which commits hang while a new instance clones this server.
     blocked_since: Option<Instant>,
+    /// Time since which commits hang and keep the replicas from logging in.
+    locked_out_since: Option<Instant>,
+    /// The session that detects this. No new one could log in, and the shared one is closed when its queries of the
+    /// accounts time out.
+    lockout_session: KeptSession,
     next_scan: Option<Instant>,
 }
 
@@ -63,6 +72,9 @@ pub(super) fn start(manager: Arc<Manager>, request: Repair) {
 }
 
 async fn round(manager: &Manager, history: &mut History, request: &Repair) -> Result<(), SqlError> {
+    if end_lockout(manager, history).await {
+        return Ok(());
+    }
     let Some(mut sql) = accounts::log_in(manager, &mut history.accounts, request).await? else { return Ok(()) };
     if request.recovered {
         power::clear(manager).await?;
@@ -79,7 +91,7 @@ async fn round(manager: &Manager, history: &mut History, request: &Repair) -> Re
     restore_variables(manager, &mut sql).await?;
     let hangs = sql.rows(COMMITS_HANG).await?.concat() == ["1"];
     history.blocked_since = (hangs && request.is_donor).then(|| history.blocked_since.unwrap_or_else(Instant::now));
-    if history.blocked_since.is_some_and(|since| since.elapsed() >= BLOCKED_DONOR) {
+    if history.blocked_since.is_some_and(|since| since.elapsed() >= BLOCKED) {
         // Killing the server confirms no commit. It comes back read-only, and can then be cloned.
         restart(manager, "no semi-sync replica is left, and a clone cannot finish while commits wait for one");
     }
@@ -94,6 +106,23 @@ async fn round(manager: &Manager, history: &mut History, request: &Repair) -> Re
         tables::convert_all(manager, found).await?;
     }
     Ok(())
+}
+
+/// Restarts the server if an account statement waits for an ACK that no replica can send, because the statement blocks
+/// their logins (M13). Returns whether logins are blocked.
+async fn end_lockout(manager: &Manager, history: &mut History) -> bool {
+    let login = manager.current_login();
+    let query = history.lockout_session.run(&login, |sql| Box::pin(is_locked_out(sql)));
+    let locked_out = query.await.unwrap_or(false);
+    history.locked_out_since = locked_out.then(|| history.locked_out_since.unwrap_or_else(Instant::now));
+    if history.locked_out_since.take_if(|since| since.elapsed() >= BLOCKED).is_some() {
+        restart(manager, "an account statement waits for a semi-sync replica, and keeps the replicas from logging in");
+    }
+    locked_out
+}
+
+async fn is_locked_out(sql: &mut Sql) -> Result<bool, SqlError> {
+    Ok(sql.rows(COMMITS_HANG).await?.concat() == ["1"] && sql.rows(LOGINS_WAIT).await?.concat() == ["1"])
 }
 
 async fn restore_variables(manager: &Manager, sql: &mut Sql) -> Result<(), SqlError> {

@@ -19,6 +19,26 @@ use super::{
 
 on_series! {
     harmful_sql_is_refused_or_repaired: Mysql80 Mysql84;
+    account_statement_that_locks_out_the_replicas_ends_in_a_restart: Mysql80 Mysql84 Mysql97;
+}
+
+async fn account_statement_that_locks_out_the_replicas_ends_in_a_restart(series: Series) {
+    let pod = Pod::start(series, 1, &Authority::new(), &config(&[]));
+    pod.reaches(Phase::Waiting).await;
+    pod.request(BOOTSTRAP, &generated()).await;
+    pod.reaches(Phase::Running).await;
+    pod.sql("SET GLOBAL read_only = OFF, rpl_semi_sync_source_timeout = 1000000000, sync_binlog = 0").await;
+    // The manager must have had one round before logins are blocked.
+    repairs(&pod, "sync_binlog").await;
+    pod.sql("SET GLOBAL rpl_semi_sync_source_enabled = ON").await;
+    let mut admin = pod.login("admin", "admin").await.unwrap();
+
+    let created = tokio::spawn(async move { admin.query_drop("CREATE USER late").await });
+    repairs(&pod, "from logging in").await;
+
+    assert!(created.await.unwrap().is_err(), "a commit without an ACK was confirmed");
+    until("the restart", async || pod.login("admin", "admin").await.ok()).await;
+    assert_eq!(pod.sql("SELECT @@super_read_only").await, "1");
 }
 
 async fn harmful_sql_is_refused_or_repaired(series: Series) {
