@@ -18,7 +18,7 @@ pub(super) const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
 const DRAIN_TAINTS: [&str; 3] =
     ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
 
-/// What is known of the nodes. Each part is empty until it has been listed.
+/// The Kubernetes nodes, and those that run the operator. Each field is empty until its watch has received the first list.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Listed {
     pub(super) all: Arc<Vec<Node>>,

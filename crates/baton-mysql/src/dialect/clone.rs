@@ -29,7 +29,8 @@ const SET_ONLY_BY_CURRENT_USER: &str = "(SELECT MIN(SET_USER <=> SUBSTRING_INDEX
     OR VARIABLE_NAME LIKE 'rpl_semi_sync_source%'))";
 
 /// Builds the query for five facts: whether the clone plugin is active, the current account, whether `super_read_only`
-/// has been on since startup, whether only this account has fenced the server, and whether `clone_block_ddl` blocks DDL during a clone.
+/// has been on since startup, whether only this account has fenced the server, and whether `clone_block_ddl` blocks DDL
+/// during a clone.
 #[must_use]
 pub fn facts() -> String {
     format!(

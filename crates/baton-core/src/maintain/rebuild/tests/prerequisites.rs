@@ -31,7 +31,7 @@ fn server_that_may_have_confirmed_commits_is_not_rebuilt() {
 }
 
 #[test]
-fn instance_that_only_baton_fenced_is_not_rebuilt_and_casts_no_doubt() {
+fn instance_that_only_baton_fenced_is_not_rebuilt_and_its_commits_stay_unconfirmed() {
     let resumed = |change: Change| {
         refusal(|fixture| {
             let instance = ServerFacts { instance: Some(InstanceRole::Member), ..ServerFacts::default() };
