@@ -37,10 +37,7 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
     for replica in [1, 2] {
         assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.fixture.log_tail());
     }
-    assert_mentions(
-        &site.failover_ready("False", "CannotFence").await,
-        &[&site.addr(1), "not counted because of lost transactions"],
-    );
+    site.not_ready("CannotFence", &[&site.addr(1), "not counted because of lost transactions"]).await;
 
     site.watch(json!({ "failover": { "dataLoss": "Accept" } })).await;
     site.kill(1);

@@ -50,7 +50,7 @@ async fn full_stopped_and_stranded_replicas_are_reported() {
             clients.push(client);
         }
     }
-    assert_mentions(&site.failover_ready("False", "TooManyConnections").await, &["raise max_connections"]);
+    site.not_ready("TooManyConnections", &["raise max_connections"]).await;
     for client in clients {
         client.disconnect().await.unwrap();
     }
@@ -60,13 +60,13 @@ async fn full_stopped_and_stranded_replicas_are_reported() {
         site.sql(index, "STOP REPLICA").await;
     }
     site.write(0, 50).await;
-    assert_mentions(&site.failover_ready("False", "NotProven").await, &["START REPLICA"]);
+    site.not_ready("NotProven", &["START REPLICA"]).await;
 
     site.sql(1, "START REPLICA").await;
     site.replicated(0, &[1]).await;
     site.failover_ready("True", "Ready").await;
     site.sql(1, "FLUSH NO_WRITE_TO_BINLOG BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY").await;
-    assert_mentions(&site.failover_ready("False", "ReplicaCannotFollow").await, &[&site.addr(2), "purged"]);
+    site.not_ready("ReplicaCannotFollow", &[&site.addr(2), "purged"]).await;
 }
 
 /// Baton has no password of the replication account, because the Secret lacks it and the connection has no TLS.

@@ -6,7 +6,7 @@ use baton::testing::series::Series;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::site::{Site, assert_mentions, semi_sync, three};
+use super::site::{Site, semi_sync, three};
 
 /// Long enough for Baton to create its tables and write the canary.
 const WATCHED: Duration = Duration::from_secs(3);
@@ -33,7 +33,7 @@ async fn channels_with_a_restricted_privilege_checks_user() {
     }
     site.watch(json!({ "detection": { "writeCanary": "On" } })).await;
     site.failover_ready("True", "Ready").await;
-    assert_mentions(&site.analysis("ActionWithheld").await, &["PRIVILEGE_CHECKS_USER"]);
+    site.reports("ActionWithheld", &["PRIVILEGE_CHECKS_USER"]).await;
     sleep(WATCHED).await;
     site.replicated(0, &[1, 2]).await;
 

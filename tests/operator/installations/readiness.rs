@@ -26,7 +26,7 @@ async fn a_working_account_is_kept(name: &str, series: Series, password: &str) {
     let secret = json!({ "username": "baton", "password": "baton", "replication-username": "repl", "replication-password": password });
     site.set_secret(secret).await;
     site.ready(json!({})).await;
-    assert_mentions(&site.analysis("ReplicationAccountRefused").await, &["repl", "Secret"]);
+    site.reports("ReplicationAccountRefused", &["repl", "Secret"]).await;
 
     let new = site.fail_over(0).await;
     site.replicated(new, &[3 - new]).await;
@@ -50,10 +50,7 @@ async fn candidate_under_a_backup_lock_is_reported_and_not_promoted() {
     let backup = site.session(1, "FLUSH TABLES WITH READ LOCK").await;
     let second = site.session(2, "FLUSH TABLES WITH READ LOCK").await;
     let kill = format!("KILL {}", backup.id());
-    assert_mentions(
-        &site.failover_ready("False", "Locked").await,
-        &[&site.addr(1), "FLUSH TABLES WITH READ LOCK", &kill],
-    );
+    site.not_ready("Locked", &[&site.addr(1), "FLUSH TABLES WITH READ LOCK", &kill]).await;
     assert_mentions(&site.doctor(), &[&kill]);
     second.disconnect().await.unwrap();
     site.failover_ready("True", "Ready").await;
@@ -92,19 +89,14 @@ async fn equal_server_ids_and_failing_queries_are_reported() {
     site.failover_ready("True", "Ready").await;
 
     site.watch(json!({ "promotion": { "maxLag": "5s", "lagQuery": "SELECT lag FROM app.heartbeat" } })).await;
-    assert_mentions(&site.failover_ready("False", "NoCandidate").await, &["lagQuery", "app.heartbeat"]);
-    assert_mentions(&site.analysis("QueryFailed").await, &["lagQuery", "1146"]);
+    site.not_ready("NoCandidate", &["lagQuery", "app.heartbeat"]).await;
+    site.reports("QueryFailed", &["lagQuery", "1146"]).await;
 
     site.watch(
         json!({ "promotion": { "within": "Region" }, "queries": { "region": "SELECT region FROM app.places" } }),
     )
     .await;
-    let names_it = async || {
-        let text = site.condition("FailoverReady").await.to_string();
-        text.contains("region is unknown") && text.contains("NoCandidate")
-    };
-    site.fixture.until("naming the region", names_it).await;
-    assert_mentions(&site.condition("FailoverReady").await, &["False", "app.places"]);
+    site.not_ready("NoCandidate", &["region is unknown", "app.places"]).await;
 }
 
 #[tokio::test]
@@ -115,7 +107,7 @@ async fn a_missing_system_user_privilege_is_reported() {
     site.replicated(0, &[1, 2]).await;
     site.set_secret(json!({ "username": "limited", "password": "limited" })).await;
     site.watch(json!({})).await;
-    assert_mentions(&site.failover_ready("False", "MissingRights").await, &["GRANT SYSTEM_USER"]);
+    site.not_ready("MissingRights", &["GRANT SYSTEM_USER"]).await;
     site.sql(0, "GRANT SYSTEM_USER ON *.* TO limited").await;
     site.failover_ready("True", "Ready").await;
 }

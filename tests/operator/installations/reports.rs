@@ -62,7 +62,7 @@ async fn a_candidate_without_the_replication_account_is_reported_and_avoided() {
     let mut site = Site::start("missing-account", three(Series::Mysql57, &[])).await;
     site.locally(1, "DROP USER repl").await;
     site.ready(json!({})).await;
-    assert_mentions(&site.analysis("ReplicationAccountRefused").await, &[&site.addr(1), "repl"]);
+    site.reports("ReplicationAccountRefused", &[&site.addr(1), "repl"]).await;
     assert_eq!(site.fail_over(0).await, 2);
     site.replicated(2, &[1]).await;
 }
@@ -120,7 +120,7 @@ async fn a_damaged_event_table_on_the_target_does_not_break_replication() {
     site.ready(json!({})).await;
     site.switch_over(1).await;
     site.replicated(1, &[0, 2]).await;
-    assert_mentions(&site.analysis("ScheduledEventsNotRunning").await, &["app.tick"]);
+    site.reports("ScheduledEventsNotRunning", &["app.tick"]).await;
 }
 
 /// <https://github.com/mariadb-operator/mariadb-operator/issues/1916>

@@ -45,10 +45,14 @@ pub fn column(row: &Row, name: &str) -> String {
     row.get::<Option<String>, _>(name).unwrap_or_else(|| panic!("no column {name}")).unwrap_or_default()
 }
 
+fn mentions(text: &Value, parts: &[&str]) -> bool {
+    let text = text.to_string();
+    parts.iter().all(|part| text.contains(part))
+}
+
 #[track_caller]
 pub fn assert_mentions(text: &Value, parts: &[&str]) {
-    let text = text.to_string();
-    assert!(parts.iter().all(|part| text.contains(part)), "expected {parts:?} in {text}");
+    assert!(mentions(text, parts), "expected {parts:?} in {text}");
 }
 
 impl Site {
@@ -235,6 +239,17 @@ impl Site {
         self.fixture.condition("shop", "FailoverReady", status, reason).await["message"].clone()
     }
 
+    /// Waits until `FailoverReady` is false for `reason`, and its message has all `parts`. The message can change while
+    /// the reason stays the same.
+    pub async fn not_ready(&self, reason: &str, parts: &[&str]) {
+        self.failover_ready("False", reason).await;
+        let explains = async || {
+            let found = self.condition("FailoverReady").await;
+            found["status"] == "False" && found["reason"] == reason && mentions(&found["message"], parts)
+        };
+        self.fixture.until(&format!("{reason} with {parts:?}"), explains).await;
+    }
+
     /// Returns a spec in which one server is the preferred candidate.
     pub fn preferring(&self, preferred: usize) -> Value {
         let server = |index| {
@@ -266,6 +281,15 @@ impl Site {
         };
         self.fixture.until(&format!("reporting {code}"), async || find().await.is_some()).await;
         find().await.unwrap()
+    }
+
+    /// Waits for an analysis with this code that mentions all `parts`.
+    pub async fn reports(&self, code: &str, parts: &[&str]) {
+        let found = async || {
+            let status = self.status().await;
+            status["analyses"].as_array().into_iter().flatten().any(|it| it["code"] == code && mentions(it, parts))
+        };
+        self.fixture.until(&format!("reporting {code} with {parts:?}"), found).await;
     }
 
     /// Returns the output of `kubectl baton doctor`.
