@@ -3,10 +3,12 @@
 
 pub(crate) mod backups;
 pub mod cluster;
+mod control_loop;
 pub mod failover;
 pub mod fleet;
 pub(crate) mod hooks;
 pub mod instances;
+pub(crate) mod model;
 mod optional_kinds;
 pub mod quarantine;
 pub mod routing;

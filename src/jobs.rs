@@ -1,9 +1,9 @@
-//! The programs that run in other pods than the operator's: failovers, exports, the archiver, and the instance manager
-//! with its backups and restores. `cli::hook` runs the built-in hooks.
+//! The programs that run in Jobs and in the archiver's pod: failovers, exports and the archiver. `cli::hook` runs the
+//! built-in hooks, and `instance_manager` the backups.
 
 pub(crate) mod archive;
-mod assignments;
+pub(crate) mod assignments;
 pub mod export;
 pub mod failover;
-pub(crate) mod instance;
-mod listener;
+pub(crate) mod files;
+pub(crate) mod listener;

@@ -23,6 +23,9 @@ pub(crate) mod restored;
 pub mod reviews;
 pub mod secrets;
 pub mod settings;
+pub(crate) mod status;
+pub(crate) mod stored_cluster;
+pub(crate) mod watches;
 pub(crate) mod write_metrics;
 
 #[doc(hidden)]

@@ -1,6 +1,39 @@
 //! Baton keeps MySQL replication clusters available from within Kubernetes.
 //!
 //! `docs/architecture.md` describes the crates and modules.
+//!
+//! # Examples
+//!
+//! Parse a manifest. Fields that it omits get their defaults:
+//!
+//! ```
+//! use baton::api::MysqlCluster;
+//!
+//! let manifest = "
+//! apiVersion: mysql.baton.dev/v1alpha1
+//! kind: MysqlCluster
+//! metadata: { name: shop }
+//! spec:
+//!   instances: { image: 'mysql:8.4.10', storage: { size: 20Gi } }
+//! ";
+//! let cluster: MysqlCluster = serde_saphyr::from_str(manifest)?;
+//! assert_eq!(cluster.spec.port, 3306);
+//! assert_eq!(cluster.spec.instances.map(|instances| instances.count), Some(3));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! Switch a cluster over to the best replica, and wait for the result:
+//!
+//! ```no_run
+//! use baton::{api::MysqlSwitchoverSpec, k8s::requests};
+//!
+//! # async fn example(client: kube::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! let spec: MysqlSwitchoverSpec = serde_json::from_value(serde_json::json!({ "clusterName": "shop" }))?;
+//! let record = requests::switchover(&client, "prod", spec).await?;
+//! println!("the new primary is {:?}", record.status.and_then(|status| status.new_primary));
+//! # Ok(())
+//! # }
+//! ```
 
 #[doc(inline)]
 pub use {baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql};
@@ -10,7 +43,9 @@ mod compat;
 pub mod controllers;
 pub mod http;
 pub mod http_client;
+mod http_server;
 pub mod import;
+mod instance_manager;
 pub mod jobs;
 pub mod k8s;
 pub mod operator;

@@ -26,8 +26,3 @@ pub(crate) const SCRIPT_SESSION: &str = "--init-command=SET autocommit = 1";
 /// The same for a dump, whose strings have backslash escapes whatever the server's `sql_mode`.
 pub(crate) const DUMP_SESSION: &str =
     "--init-command=SET autocommit = 1, sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', '')";
-
-/// Quotes a name as an SQL identifier.
-pub(crate) fn identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}

@@ -101,6 +101,8 @@ stage_sources() {
   local status=0
   dev/lint.sh || status=1
   dev/gitops.sh || status=1
+  # nextest does not run the examples in the documentation.
+  cargo test --quiet --workspace --features testing --doc || status=1
   nextest "$pure" --test-threads "$(nproc)" --status-level fail || status=1
   return "$status"
 }

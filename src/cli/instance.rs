@@ -20,7 +20,7 @@ use crate::{
         protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
         settings::Config,
     },
-    jobs::instance::{
+    instance_manager::{
         self, Image, Settings,
         backup::{self, Order},
     },
@@ -199,7 +199,7 @@ fn all_interfaces(port: u16) -> SocketAddr {
 pub(super) fn run(command: Instance) -> ExitCode {
     let outcome = match command {
         Instance::Install { dir, clear } => {
-            clear.iter().try_for_each(|it| instance::clear(it)).and_then(|()| instance::install(&dir))
+            clear.iter().try_for_each(|it| instance_manager::clear(it)).and_then(|()| instance_manager::install(&dir))
         }
         Instance::Run(args) => manage(*args),
         Instance::Check(args) => check(args),
@@ -219,7 +219,7 @@ fn manage(args: Run) -> io::Result<()> {
         metrics_address: args.mysql_metrics_address,
         ..args.common.settings(args.control)?
     };
-    block_on(instance::run(settings))?
+    block_on(instance_manager::run(settings))?
 }
 
 fn back_up(args: Backup) -> io::Result<()> {
@@ -244,7 +244,7 @@ fn write_result(path: &Path, text: &str) -> io::Result<()> {
 fn check(args: Check) -> io::Result<()> {
     let volume = std::path::absolute(&args.common.volume)?;
     let (image, config) = args.common.split()?;
-    let result = instance::check_paths(&volume, &config).and(block_on(image.check(&config))?);
+    let result = instance_manager::check_paths(&volume, &config).and(block_on(image.check(&config))?);
     let text = termination_message(result.map_or_else(CheckResult::Failed, |it| CheckResult::Passed(it.to_string())))?;
     super::print_line(&text);
     write_result(&args.result_file, &text)

@@ -1,7 +1,7 @@
 //! The backup controller, which runs the archivers, the schedules and the backup Jobs while this process is the leader.
 //!
-//! Each cluster has one task, because its backups run one at a time and its archiver needs the current primary. The task
-//! never connects to the repository. It sends the pods their assignment, and writes their reports to the status.
+//! Each cluster has one controller, because its backups run one at a time and its archiver needs the current primary. The
+//! controller never connects to the repository. It sends the pods their assignment, and writes their reports to the status.
 //!
 //! ```text
 //! assignment -> archiver -> schedules -> backups -> status
@@ -20,19 +20,25 @@ mod run;
 mod schedules;
 mod status;
 
-use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::{FutureExt, StreamExt, future::ready};
+use futures::{FutureExt, StreamExt, future::ready, stream};
 use kube::{
     Resource, ResourceExt,
     core::{DeserializeGuard, NamespaceResourceScope},
-    runtime::reflector::{Store, reflector, store},
+    runtime::{
+        controller::Config,
+        reflector::{ObjectRef, Store, reflector, store},
+    },
 };
 use tokio::{sync::watch, time::sleep};
 
 use self::{objects::Objects, reconcile::BackupController};
 use super::{
-    cluster::mysql_cluster::Known,
+    control_loop::{
+        self, Triggers,
+        per_cluster::{self, Clusters, Queued},
+    },
     instances::InstanceSettings,
     optional_kinds,
     shared::Shared,
@@ -40,11 +46,12 @@ use super::{
 };
 use crate::{
     api::{MysqlBackup, MysqlBackupSchedule},
+    controllers::model::Known,
     core::model::id::ClusterKey,
     k8s::cache::Trim,
 };
 
-/// Interval at which the cached objects are passed to the clusters' tasks.
+/// Interval at which the cached objects are passed to the clusters' controllers.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The reason and the message of a false condition.
@@ -94,42 +101,60 @@ pub(crate) async fn run(
     namespaces: Vec<String>,
     known: watch::Receiver<Known>,
 ) {
-    loop {
-        shared.wait_until_leads(true).await;
-        tokio::select! {
-            () = supervise(&shared, settings.as_ref(), &namespaces, &known) => {}
-            () = shared.wait_until_leads(false) => {}
-        }
-    }
+    let control = || {
+        per_cluster::run("backups", Config::default(), |clusters| {
+            let caches =
+                settings.as_ref().map(|_| (Cache::start(&shared, &namespaces), Cache::start(&shared, &namespaces)));
+            let (shared, settings, known) = (shared.clone(), settings.clone(), known.clone());
+            Tracker { shared, settings, known, caches, clusters, inputs: BTreeMap::new() }.into_triggers()
+        })
+    };
+    control_loop::while_leading(&shared, control).await;
 }
 
-/// Keeps a task for each cluster that has work.
-async fn supervise(
-    shared: &Shared,
-    settings: Option<&InstanceSettings>,
-    namespaces: &[String],
-    known: &watch::Receiver<Known>,
-) {
-    let caches = settings.map(|_| (Cache::start(shared, namespaces), Cache::start(shared, namespaces)));
-    let mut tasks: BTreeMap<ClusterKey, (watch::Sender<Objects>, Task)> = BTreeMap::new();
-    while known.has_changed().is_ok() {
-        let listed = caches.as_ref().and_then(|(backups, schedules)| backups.objects().zip(schedules.objects()));
-        let mut all = group(&known.borrow(), listed);
-        all.retain(|key, _| shared.serves(key));
-        // A task ends only by a panic, and is then started again.
-        tasks.retain(|key, (_, task)| all.contains_key(key) && !task.is_finished());
+/// Keeps a controller for each cluster that has work, and passes it the cached objects.
+struct Tracker {
+    shared: Shared,
+    settings: Option<InstanceSettings>,
+    known: watch::Receiver<Known>,
+    /// `None` if backups are disabled.
+    caches: Option<(Cache<MysqlBackup>, Cache<MysqlBackupSchedule>)>,
+    clusters: Clusters,
+    inputs: BTreeMap<ClusterKey, watch::Sender<Objects>>,
+}
+
+impl Tracker {
+    fn into_triggers(self) -> Triggers<Queued> {
+        let new = stream::unfold((self, Duration::ZERO), async |(mut tracker, pause)| {
+            sleep(pause).await;
+            tracker.known.has_changed().ok()?;
+            Some((stream::iter(tracker.update()), (tracker, TICK)))
+        });
+        new.flatten().boxed()
+    }
+
+    /// Returns the clusters that are new. The others are reconciled periodically.
+    fn update(&mut self) -> Vec<ObjectRef<Queued>> {
+        let listed = self.caches.as_ref().and_then(|(backups, schedules)| backups.objects().zip(schedules.objects()));
+        let mut all = group(&self.known.borrow(), listed);
+        all.retain(|key, _| self.shared.serves(key));
+        for (key, _) in self.inputs.extract_if(.., |key, _| !all.contains_key(key)) {
+            self.clusters.remove(&key);
+        }
+        let mut triggers = Vec::new();
         for (key, objects) in all {
-            if let Some((sender, _)) = tasks.get(&key) {
-                sender.send_replace(objects);
+            if let Some(input) = self.inputs.get(&key) {
+                input.send_replace(objects);
                 continue;
             }
-            let (sender, receiver) = watch::channel(objects);
-            let controller = BackupController::new(shared, settings.cloned(), key.clone());
-            tasks.insert(key, (sender, spawn(controller.run(receiver))));
+            let (input, objects) = watch::channel(objects);
+            let (shared, settings, own) = (self.shared.clone(), self.settings.clone(), key.clone());
+            let new = move || BackupController::new(&shared, settings.clone(), own.clone(), objects.clone());
+            triggers.push(self.clusters.add(&key, new));
+            self.inputs.insert(key, input);
         }
-        sleep(TICK).await;
+        triggers
     }
-    pending().await
 }
 
 type Listed = (Vec<Arc<DeserializeGuard<MysqlBackup>>>, Vec<Arc<DeserializeGuard<MysqlBackupSchedule>>>);

@@ -25,7 +25,6 @@ pub mod status_writer;
 pub(crate) mod supervisor;
 pub(crate) mod supervisors;
 pub mod validate;
-pub(super) mod watches;
 
 // Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]

@@ -1,8 +1,5 @@
 //! Runs the `MysqlFleet` controller while this process is the leader. A fleet is reconciled when its spec changes, and
 //! then at its `spec.interval`. Each reconciliation has its own task, so a slow inventory does not delay other fleets.
-//!
-//! The loop is kube-runtime's [`applier`], on which its `Controller` is built. `Controller` itself accepts a custom watch
-//! only with an unstable feature, and its own watch would cache objects of unbounded size.
 
 mod json;
 pub mod members;
@@ -14,50 +11,37 @@ mod source;
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use futures::{
-    StreamExt,
-    future::{join_all, ready},
-    stream::{self, BoxStream},
-};
+use futures::{FutureExt, future::join_all, stream::BoxStream};
 use kube::{
     ResourceExt,
     runtime::{
-        applier,
         controller::{Action, Config},
-        reflector::{ObjectRef, Store, reflector, store},
+        reflector::{ObjectRef, Store, store},
         watcher::Event,
     },
 };
-use tokio::task::JoinError;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::reconcile::FleetController;
-use super::tasks::spawn;
+use super::control_loop;
 use crate::controllers::{
     fleet::resource::{Fleet, FleetObject, Fleets},
     shared::Shared,
 };
 
-/// Pause before a fleet is reconciled again after it could not be parsed, or after its reconciliation panicked.
-const ERROR_RETRY: Duration = Duration::from_secs(60);
+/// Pause before a fleet is reconciled again after it could not be parsed.
+const UNPARSED_RETRY: Duration = Duration::from_secs(60);
 
-/// Runs one control loop per watch. All state is dropped when leadership ends, because another leader may change the
-/// clusters.
+/// Runs one control loop per watch.
 pub(crate) async fn run(shared: Shared, namespaces: Vec<String>) {
     let fleets = Fleets::new(&shared.client, &namespaces);
-    loop {
-        shared.wait_until_leads(true).await;
-        let loops: Vec<_> = fleets.watches().into_iter().map(|events| control(&shared, &fleets, events)).collect();
-        tokio::select! {
-            _ = join_all(loops) => return,
-            () = shared.wait_until_leads(false) => {}
-        }
-    }
+    let control_all =
+        || join_all(fleets.watches().into_iter().map(|events| control(&shared, &fleets, events))).map(drop);
+    control_loop::while_leading(&shared, control_all).await;
 }
 
 async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Event<FleetObject>>) {
@@ -65,15 +49,9 @@ async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Ev
     let (shared, fleets) = (shared.clone(), fleets.clone());
     let context = Arc::new(Context { shared, fleets, store: store.clone(), tracked: Mutex::default() });
     let tracker = Arc::clone(&context);
-    let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
-        // The reflector store does not change until a list of fleets is complete.
-        let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
-        stream::iter(if listing { Vec::new() } else { tracker.track_changes() }).map(Ok::<_, Infallible>)
-    });
-    let spawned = |object, context| spawn(reconcile(object, context));
-    let results = applier(spawned, error_policy, context, store, queue.boxed(), Config::default()).boxed();
-    // The only errors are panics, which `error_policy` logs, and requeues of fleets that have been deleted.
-    results.for_each(|_| ready(())).await;
+    let triggers = control_loop::triggers(writer, events, move || tracker.track_changes());
+    let reconcile = move |object| reconcile(object, Arc::clone(&context)).boxed();
+    control_loop::run("fleets", store, triggers, Config::default(), reconcile).await;
 }
 
 /// State that the reconciliations of all fleets of one watch share.
@@ -127,18 +105,11 @@ async fn reconcile(object: Arc<FleetObject>, context: Arc<Context>) -> Action {
     let mut controller = controller.lock().await;
     let Some(fleet) = Fleet::parsed(Arc::unwrap_or_clone(object)) else {
         *controller = None;
-        return Action::requeue(ERROR_RETRY);
+        return Action::requeue(UNPARSED_RETRY);
     };
     let controller = controller.get_or_insert_with(|| FleetController::new(&context.shared, &context.fleets, &fleet));
     deleted.run_until_cancelled(Box::pin(controller.reconcile(&fleet))).await;
     Action::requeue(fleet.interval())
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]
-fn error_policy(object: Arc<FleetObject>, error: &JoinError, _: Arc<Context>) -> Action {
-    let fleet = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
-    tracing::error!(%fleet, %error, "the reconciliation of a MysqlFleet panicked; retrying");
-    Action::requeue(ERROR_RETRY)
 }
 
 #[cfg(test)]
@@ -147,7 +118,10 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::testing::api_server::{ApiServer, Verb};
+    use crate::{
+        controllers::tasks::spawn,
+        testing::api_server::{ApiServer, Verb},
+    };
 
     /// Each reconciliation lists the clusters once. The fixture is a standby, so it applies none of them.
     #[tokio::test(start_paused = true)]

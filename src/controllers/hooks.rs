@@ -18,17 +18,14 @@ use tokio::{
 };
 
 use self::runner::HookRunner;
-use super::{
-    cluster::inputs::Objects,
-    tasks::{Task, spawn},
-};
+use super::tasks::{Task, spawn};
 use crate::{
     controllers::{
-        cluster::validate::Desired,
         failover::{
             records::{self, Records, hooks::HookRunState},
             switchovers::Switchovers,
         },
+        model::{desired::Desired, resources::Objects},
         shared::Shared,
     },
     core::{

@@ -26,6 +26,8 @@ mod operator_pods;
 mod options;
 mod placement;
 mod pod;
+#[cfg(test)]
+mod pod_hash_tests;
 mod reconcile;
 mod repairs;
 mod restore;
@@ -42,37 +44,36 @@ mod template;
 mod upkeep;
 mod warnings;
 
-use std::{
-    collections::BTreeMap,
-    convert::Infallible,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
-    future::ready,
-    stream::{self, BoxStream},
+    future::{BoxFuture, ready},
+    stream,
 };
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
-    core::{ObjectMeta, PartialObjectMeta, PartialObjectMetaExt},
     runtime::{
-        applier,
-        controller::{Action, Config},
-        reflector::{ObjectRef, store, store::Writer},
+        controller::Config,
+        reflector::ObjectRef,
         watcher::{self, Event},
     },
 };
 use sha2::{Digest, Sha256};
-use tokio::{sync::watch, task::JoinError};
+use tokio::sync::watch;
 
 use self::reconcile::InstanceController;
-use super::{cluster::mysql_cluster::Known, shared::Shared, tasks::spawn};
+use super::{
+    control_loop::{
+        self, Triggers,
+        per_cluster::{self, ClusterController, Clusters, Queued},
+    },
+    shared::Shared,
+};
 use crate::{
     api::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
-    core::model::id::ClusterKey,
+    controllers::model::Known,
     k8s::cache,
 };
 
@@ -80,8 +81,6 @@ use crate::{
 const CONCURRENCY: u16 = 16;
 /// Time for which triggers are collected, so that a burst of pod events causes one reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(50);
-/// Pause after a reconciliation panicked.
-const ERROR_RETRY: Duration = Duration::from_secs(10);
 
 /// Operator settings for the pods of instances.
 #[derive(Debug, Clone)]
@@ -96,10 +95,6 @@ pub struct InstanceSettings {
     pub platform_user: bool,
 }
 
-/// A cluster in the queue. A reconciliation reads the object itself, because it must not act on a stale status.
-type Queued = PartialObjectMeta<MysqlCluster>;
-type Controllers = BTreeMap<ClusterKey, Arc<tokio::sync::Mutex<InstanceController>>>;
-
 /// Runs the controller. Without `settings`, it only reports that instances are disabled.
 pub(crate) async fn run(
     shared: Shared,
@@ -109,8 +104,7 @@ pub(crate) async fn run(
     own_pod: ObjectRef<Pod>,
     known: watch::Receiver<Known>,
 ) {
-    loop {
-        shared.wait_until_leads(true).await;
+    let control_with_nodes = || async {
         let client = (reads_nodes && settings.is_some()).then(|| shared.low_priority_client.clone());
         // The operator may read pods only in the namespaces that it watches.
         let own_namespace = own_pod.namespace.as_ref().filter(|it| namespaces.is_empty() || namespaces.contains(it));
@@ -118,12 +112,12 @@ pub(crate) async fn run(
         let listed = watch::Sender::default();
         let nodes = reads_nodes.then(|| listed.subscribe());
         tokio::select! {
-            () = control(&shared, settings.clone(), &namespaces, nodes, known.clone()) => return,
+            () = control(&shared, settings.clone(), &namespaces, nodes, known.clone()) => {}
             never = nodes::watch(client, &listed) => match never {},
             never = operator_pods::watch(pods, &own_pod.name, &listed) => match never {},
-            () = shared.wait_until_leads(false) => {}
         }
-    }
+    };
+    control_loop::while_leading(&shared, control_with_nodes).await;
 }
 
 async fn control(
@@ -133,27 +127,22 @@ async fn control(
     nodes: Option<watch::Receiver<nodes::Listed>>,
     mut known: watch::Receiver<Known>,
 ) {
-    let (store, mut writer) = store();
-    writer.apply_watcher_event(&Event::InitDone);
     let pods = if settings.is_some() { pod_triggers(shared, namespaces) } else { stream::empty().boxed() };
-    let controllers = Arc::new(Mutex::new(Controllers::new()));
-    let (shared, controllers_of_tracker) = (shared.clone(), Arc::clone(&controllers));
-    let tracker = Tracker { shared, settings, nodes, writer, seen: Known::new(), controllers: controllers_of_tracker };
     known.mark_changed();
-    let clusters = stream::unfold((known, tracker), async |(mut known, mut tracker)| {
-        known.changed().await.ok()?;
-        let changed = tracker.update(&known.borrow_and_update());
-        Some((stream::iter(changed), (known, tracker)))
-    });
-    let queue = stream::select(clusters.flatten(), pods).map(Ok::<_, Infallible>).boxed();
-    let config = Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE);
-    let spawned = |object, controllers| spawn(reconcile(object, controllers));
-    // The only errors are panics, which `error_policy` logs, and triggers for clusters that have been deleted.
-    applier(spawned, error_policy, controllers, store, queue, config).boxed().for_each(|_| ready(())).await;
+    let track = |clusters| {
+        let tracker = Tracker { shared: shared.clone(), settings, nodes, clusters, seen: Known::new() };
+        let changed = stream::unfold((known, tracker), async |(mut known, mut tracker)| {
+            known.changed().await.ok()?;
+            let changed = tracker.update(&known.borrow_and_update());
+            Some((stream::iter(changed), (known, tracker)))
+        });
+        stream::select(changed.flatten(), pods).boxed()
+    };
+    per_cluster::run("instances", Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE), track).await;
 }
 
 /// Yields the cluster of each instance pod that changes.
-fn pod_triggers(shared: &Shared, namespaces: &[String]) -> BoxStream<'static, ObjectRef<Queued>> {
+fn pod_triggers(shared: &Shared, namespaces: &[String]) -> Triggers<Queued> {
     let client = || shared.low_priority_client.clone();
     let apis: Vec<Api<Pod>> = match namespaces {
         [] => vec![Api::all(client())],
@@ -168,14 +157,13 @@ fn pod_triggers(shared: &Shared, namespaces: &[String]) -> BoxStream<'static, Ob
     stream::select_all(watches).filter_map(move |event| ready(cluster(event))).boxed()
 }
 
-/// Keeps a controller and a store entry for each cluster that has or had instances.
+/// Keeps a controller for each cluster that has or had instances.
 struct Tracker {
     shared: Shared,
     settings: Option<InstanceSettings>,
     nodes: Option<watch::Receiver<nodes::Listed>>,
-    writer: Writer<Queued>,
+    clusters: Clusters,
     seen: Known,
-    controllers: Arc<Mutex<Controllers>>,
 }
 
 impl Tracker {
@@ -186,43 +174,28 @@ impl Tracker {
         };
         let now = known.iter().filter(|(key, cluster)| concerned(cluster) && self.shared.serves(key));
         let before = std::mem::replace(&mut self.seen, now.map(|(key, it)| (key.clone(), Arc::clone(it))).collect());
-        let mut controllers = self.controllers.lock().unwrap_or_else(PoisonError::into_inner);
         for (key, old) in &before {
             if self.seen.get(key).is_none_or(|new| new.uid() != old.uid()) {
-                controllers.remove(key);
-                self.writer.apply_watcher_event(&Event::Delete(queued(key)));
+                self.clusters.remove(key);
             }
         }
         let changed = self.seen.iter().filter(|(key, new)| before.get(*key).is_none_or(|old| !Arc::ptr_eq(old, new)));
         let mut triggers = Vec::new();
         for (key, _) in changed {
-            let new =
-                || InstanceController::new(self.shared.clone(), self.settings.clone(), self.nodes.clone(), key.clone());
-            controllers.entry(key.clone()).or_insert_with(|| Arc::new(new().into()));
-            self.writer.apply_watcher_event(&Event::Apply(queued(key)));
-            triggers.push(ObjectRef::new(&key.name).within(&key.namespace));
+            let (shared, settings, nodes, own) =
+                (self.shared.clone(), self.settings.clone(), self.nodes.clone(), key.clone());
+            let new = move || InstanceController::new(shared.clone(), settings.clone(), nodes.clone(), own.clone());
+            triggers.push(self.clusters.add(key, new));
         }
         triggers
     }
 }
 
-fn queued(key: &ClusterKey) -> Queued {
-    let (name, namespace) = (Some(key.name.clone()), Some(key.namespace.clone()));
-    ObjectMeta { name, namespace, ..ObjectMeta::default() }.into_response_partial()
-}
-
-async fn reconcile(object: Arc<Queued>, controllers: Arc<Mutex<Controllers>>) -> Action {
-    let key = ClusterKey { namespace: object.namespace().unwrap_or_default(), name: object.name_any() };
-    let controller = controllers.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
-    let Some(controller) = controller else { return Action::await_change() };
-    Action::requeue(Box::pin(controller.lock().await.reconcile()).await)
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]
-fn error_policy(object: Arc<Queued>, error: &JoinError, _: Arc<Mutex<Controllers>>) -> Action {
-    let cluster = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
-    tracing::error!(%cluster, %error, "the reconciliation of the instances panicked; retrying");
-    Action::requeue(ERROR_RETRY)
+impl ClusterController for InstanceController {
+    /// The reconciliation reads the `MysqlCluster` itself, because it must not act on a stale status.
+    fn run_once(&mut self) -> BoxFuture<'_, Duration> {
+        Box::pin(self.reconcile())
+    }
 }
 
 /// Returns ten hexadecimal digits that identify a value. The result must not change between versions of Baton, or an

@@ -22,12 +22,11 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-pub(crate) use self::access::RouteAccess;
 use super::tasks::{Task, next_round, send_if_changed, spawn};
 use crate::{
     api::mysql_cluster::routing::ServiceOptions,
     controllers::{
-        cluster::{status::Problem, validate::Desired},
+        model::{Problem, desired::Desired},
         routing::{
             clients::{consul, dns, haproxy, proxysql},
             external::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
@@ -46,6 +45,8 @@ use crate::{
     k8s::secrets::{Loaded, SecretError},
     telemetry::event::{Event, route::RouteChanged},
 };
+
+pub(crate) use self::access::RouteAccess;
 
 /// Timeout for one operation on a DNS server, a proxy or Consul.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use kube::Client;
 use tokio::{sync::watch, time::sleep};
 
-use super::{cluster::ports::Shutdown, failover::traces::Traces, routing::RouteAccess, shards::Shards};
+use super::{cluster::ports::Shutdown, failover::traces::Traces, model::Problem, routing::RouteAccess, shards::Shards};
 use crate::{
     controllers::cluster::{
         ownership::{Owners, Ownership},
@@ -84,6 +84,14 @@ impl Shared {
     pub(crate) fn leads_cluster(&self, cluster: &ClusterKey) -> bool {
         let until = self.shards.as_ref().map_or_else(|| self.leader_until(), |shards| shards.leader_until(cluster));
         until.is_some_and(|until| until > self.clock.now())
+    }
+
+    /// Returns the reason why another `MysqlCluster` owns the topology of this task's cluster, if one does.
+    pub(crate) fn ownership_conflict(&self) -> Option<Problem> {
+        match &*self.ownership.as_ref()?.borrow() {
+            Ownership::Conflict(conflict) => Some(conflict.problem()),
+            _ => None,
+        }
     }
 
     /// Checks whether this process is the leader now.

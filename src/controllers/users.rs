@@ -1,52 +1,50 @@
 //! Runs the `MysqlUser` and `MysqlDatabase` controllers while this process is the leader. An object is reconciled when
 //! its spec changes, and then once a minute, which repairs drift and picks up a changed Secret.
 //!
-//! As for fleets, the loop is kube-runtime's [`applier`] on a watch of trimmed objects. `reconcile` has the steps that
-//! both kinds share, and `user` and `database` the rest. `plan` and `grants` decide on an account's statements without
-//! I/O.
+//! `reconcile` has the steps that both kinds share, and `user` and `database` the rest. `plan` and `grants` decide on an
+//! account's statements without I/O.
 
 mod account;
 mod copies;
 mod database;
 mod grants;
 mod inherited;
+mod names;
 mod password;
 mod plan;
 mod primary;
 mod problem;
 mod reconcile;
 mod secret;
-mod sql;
 mod stored;
 mod user;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
 
 use futures::{
-    StreamExt,
-    future::{join_all, ready},
-    stream,
+    FutureExt,
+    future::{join, join_all},
 };
 use kube::{
     Resource, ResourceExt,
     core::DeserializeGuard,
     runtime::{
-        applier,
-        controller::{Action, Config},
-        reflector::{ObjectRef, Store, reflector, store},
-        watcher::Event,
+        controller::Config,
+        reflector::{ObjectRef, Store, store},
     },
 };
-use tokio::{sync::watch, task::JoinError};
+use tokio::sync::watch;
 
 use self::reconcile::{Context, Managed};
-use super::{cluster::mysql_cluster::Known, optional_kinds::Events, shared::Shared, tasks::spawn};
-use crate::api::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE};
+use super::{control_loop, optional_kinds::Events, shared::Shared};
+use crate::{
+    api::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},
+    controllers::model::Known,
+};
 
 /// Time between two checks of an object that is ready or stalled.
 const RECHECK: Duration = Duration::from_secs(60);
@@ -60,14 +58,11 @@ type Target = (Option<String>, String, String);
 
 /// Runs the control loops of both kinds in `namespaces`. An empty list means all namespaces.
 pub(crate) async fn run(shared: Shared, namespaces: Vec<String>, known: watch::Receiver<Known>) {
-    loop {
-        shared.wait_until_leads(true).await;
-        tokio::select! {
-            () = control_all::<MysqlUser>(&shared, &namespaces, &known) => return,
-            () = control_all::<MysqlDatabase>(&shared, &namespaces, &known) => return,
-            () = shared.wait_until_leads(false) => {}
-        }
-    }
+    let control_both = || {
+        let users = control_all::<MysqlUser>(&shared, &namespaces, &known);
+        join(users, control_all::<MysqlDatabase>(&shared, &namespaces, &known)).map(drop)
+    };
+    control_loop::while_leading(&shared, control_both).await;
 }
 
 async fn control_all<K: Managed>(shared: &Shared, namespaces: &[String], known: &watch::Receiver<Known>) {
@@ -80,16 +75,9 @@ async fn control<K: Managed>(shared: &Shared, known: &watch::Receiver<Known>, ev
     let (store, writer) = store();
     let context = Arc::new(Context { shared: shared.clone(), known: known.clone(), store: store.clone() });
     let (cached, mut seen) = (store.clone(), BTreeMap::new());
-    let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
-        // The reflector store does not change until a list is complete.
-        let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
-        stream::iter(if listing { Vec::new() } else { changed(&cached, &mut seen) }).map(Ok::<_, Infallible>)
-    });
-    let spawned = |object, context| spawn(reconcile::reconcile(object, context));
-    let config = Config::default().concurrency(CONCURRENCY);
-    let results = applier(spawned, error_policy, context, store, queue.boxed(), config).boxed();
-    // The only errors are panics, which `error_policy` logs, and requeues of objects that have been deleted.
-    results.for_each(|_| ready(())).await;
+    let triggers = control_loop::triggers(writer, events, move || changed(&cached, &mut seen));
+    let reconcile = move |object| reconcile::reconcile(object, Arc::clone(&context)).boxed();
+    control_loop::run("users", store, triggers, Config::default().concurrency(CONCURRENCY), reconcile).await;
 }
 
 /// Returns the objects whose [`Revision`] is not in `seen`, and updates `seen`. The start of a deletion increments the
@@ -114,11 +102,4 @@ fn changed<K: Managed>(
         differs(revision) || target.as_ref().is_some_and(|target| touched.contains(target))
     });
     due.map(|(object, _)| ObjectRef::from_obj(&**object)).collect()
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]
-fn error_policy<K: Managed>(object: Arc<DeserializeGuard<K>>, error: &JoinError, _: Arc<Context<K>>) -> Action {
-    let (kind, namespace, name) = (K::kind(&()), object.namespace(), object.name_any());
-    tracing::error!(%kind, namespace, name, %error, "the reconciliation of a user or database panicked; retrying");
-    Action::requeue(RECHECK)
 }

@@ -16,7 +16,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{assignments, instance::files};
+use super::{assignments, files};
 use crate::backup::{archiver::Archiver, protocol::Assignment, repository};
 
 /// Settings of the process.

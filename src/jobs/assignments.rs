@@ -19,7 +19,7 @@ use crate::{
 
 /// Serves the endpoint until the process ends, and answers each request with `report`. Returns when the first assignment
 /// has arrived.
-pub(super) async fn listen<R: Serialize + Send + 'static>(
+pub(crate) async fn listen<R: Serialize + Send + 'static>(
     address: SocketAddr,
     tls: PathBuf,
     report: impl Fn() -> R + Clone + Send + Sync + 'static,
@@ -38,6 +38,6 @@ pub(super) async fn listen<R: Serialize + Send + 'static>(
         Ok::<_, (StatusCode, &str)>(Json(report()))
     };
     let (socket, router) = (listener::bind(address).await?, Router::new().route(ASSIGN, post(assign)));
-    tokio::spawn(listener::serve(socket, Some(listener::Tls::new(tls)), router));
+    tokio::spawn(listener::serve(socket, Some(tls), router));
     arrived.recv().await.ok_or_else(|| io::Error::other("the control port has closed"))
 }

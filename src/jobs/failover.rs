@@ -13,7 +13,6 @@ use tokio::{
 use crate::{
     controllers::{
         cluster::{
-            inputs,
             once::{ReadError, of_record},
             ports::{ClusterPorts, Shutdown},
             supervisor::{PROBE_QUEUE, routing, run_probes},
@@ -24,6 +23,7 @@ use crate::{
             reporter::RecoveryReporter,
             switchovers::Switchovers,
         },
+        model::connect::session_options,
         tasks::spawn,
     },
     core::{
@@ -154,7 +154,7 @@ async fn work(
     let (until_sender, until) = watch::channel(None);
     let journal = || Records::new(client, key.clone()).of_job(timing.lease_s());
     let executor_lease = LeaseClient { journal: journal(), record, identity, timing, clock: clock.clone() };
-    let (_options, options) = watch::channel(Arc::new(inputs::options(&desired.connect)));
+    let (_options, options) = watch::channel(Arc::new(session_options(&desired.connect)));
     let (_routing, routed) = watch::channel(routing(client, &desired));
     let timer = clock.clone();
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());

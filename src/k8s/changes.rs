@@ -11,7 +11,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::deadline::{CallError, call};
+use super::deadline::{CAS_ATTEMPTS_MAX, CallError, call};
 use crate::{
     api::{
         ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT, ANNOTATION_PAUSE, MysqlCluster, MysqlFailover,
@@ -20,8 +20,6 @@ use crate::{
     core::model::id::ServerAddr,
 };
 
-/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Field manager for changes made on behalf of users of the web page.
 const MANAGER: &str = "baton-web-page";
 

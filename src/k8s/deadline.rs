@@ -19,6 +19,8 @@ use crate::core::{election::Latency, model::time::Mono};
 
 /// Longest wait for one call, unless the API server has been slow lately.
 pub const CALL: Duration = Duration::from_secs(5);
+/// Maximum number of attempts of a compare-and-swap while other writers cause conflicts.
+pub(crate) const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest wait for all pages of a list that is not on the failover path.
 pub(crate) const LIST: Duration = Duration::from_secs(60);
 /// Duration of one watch request. The watch is restarted after that.

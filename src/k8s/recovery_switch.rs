@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{
@@ -14,17 +15,13 @@ use kube::{
 };
 use tokio::sync::watch;
 
-use futures::StreamExt;
-
 use super::{
     apply::apply,
-    deadline::{CallError, call},
+    deadline::{CAS_ATTEMPTS_MAX, CallError, call},
     mirror::{self, Mirror},
 };
 use crate::api::{FIELD_MANAGER, mysql_registration::AuditEntry};
 
-/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Description of a write to the ConfigMap, for error messages.
 const WRITE: &str = "write the ConfigMap that enables or disables recoveries";
 /// ConfigMap key that holds the state of the switch.

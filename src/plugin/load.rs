@@ -26,17 +26,19 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, mysql_cluster::instances::status::Membership},
+    mysql::dialect::instance::{
+        accounts::DEFINERS,
+        offline::EXECUTED,
+        server::{create_database, wait_for},
+    },
     render::{backups::size, instances},
-    sql_script::{self, CLIENT, Counted, DUMP_SESSION, Kind, Rules, SYSTEM_SCHEMAS, identifier},
+    sql_script::{self, CLIENT, Counted, DUMP_SESSION, Kind, Rules, SYSTEM_SCHEMAS},
 };
 
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(5);
 /// Timeout of a short query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Selects the accounts that may stay definers. Nobody else could manage the objects of an account with `SYSTEM_USER`.
-const DEFINERS: &str = "SELECT LOWER(CONCAT(User, '@', Host)) FROM mysql.user \
-    WHERE (User, Host) NOT IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'SYSTEM_USER')";
 
 /// Arguments of `load`.
 #[derive(Debug, Clone)]
@@ -92,7 +94,7 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let primary = Client::on(session, target, &sql::choose(&cluster, &Server::Primary)?.name);
     if let Some(name) = &args.database {
-        primary.query(&format!("CREATE DATABASE IF NOT EXISTS {}", identifier(name)), QUERY_TIMEOUT).await?;
+        primary.query(&create_database(name), QUERY_TIMEOUT).await?;
     }
     let database = args.database.iter().map(|name| format!("--database={name}"));
     let (mut child, stdin) = spawn(primary.command().args(CLIENT).arg(DUMP_SESSION).args(database))?;
@@ -100,12 +102,12 @@ pub(crate) async fn run(session: &mut Session, target: &Target, args: &LoadArgs)
         session.note("the load has stopped; the statements before the error were executed")?;
         return Ok(CommandOutcome::Failed);
     }
-    let executed = primary.query("SELECT @@global.gtid_executed", QUERY_TIMEOUT).await?.replace('\n', "");
+    let executed = primary.query(EXECUTED, QUERY_TIMEOUT).await?.replace('\n', "");
     let others =
         instances::all(&cluster).iter().filter(|it| it.name != primary.pod && it.membership == Membership::Member);
     for replica in others {
         session.note(&format!("waiting for {} to apply the dump", replica.name))?;
-        let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {})", args.timeout.as_secs().max(1));
+        let wait = wait_for(&executed, args.timeout.as_secs().max(1));
         let result = Client::on(session, target, &replica.name).query(&wait, args.timeout + QUERY_TIMEOUT).await;
         if !result.as_ref().is_ok_and(|timed_out| timed_out == "0") {
             let why = result.err().map_or_else(|| "--timeout has expired".to_owned(), |error| error.to_string());

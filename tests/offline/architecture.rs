@@ -8,6 +8,7 @@ use regex::Regex;
 const MODULES: &[(&str, &[&str])] = &[
     ("telemetry", &["engine"]),
     ("http_client", &[]),
+    ("http_server", &[]),
     ("password_hash", &[]),
     ("sql_script", &["api"]),
     ("k8s", &["api", "engine", "telemetry", "compat"]),
@@ -15,25 +16,12 @@ const MODULES: &[(&str, &[&str])] = &[
         "controllers",
         &["api", "backup", "k8s", "mysql", "http_client", "password_hash", "sql_script", "telemetry", "engine"],
     ),
-    (
-        "jobs",
-        &[
-            "api",
-            "backup",
-            "controllers",
-            "k8s",
-            "mysql",
-            "http_client",
-            "password_hash",
-            "sql_script",
-            "telemetry",
-            "engine",
-        ],
-    ),
+    ("jobs", &["api", "backup", "controllers", "k8s", "mysql", "http_client", "http_server", "telemetry", "engine"]),
+    ("instance_manager", &["jobs", "api", "backup", "mysql", "password_hash", "sql_script"]),
     ("render", &["api", "controllers"]),
-    ("plugin", &["render", "controllers", "api", "k8s", "sql_script"]),
+    ("plugin", &["render", "controllers", "api", "k8s", "mysql", "sql_script"]),
     ("import", &["api"]),
-    ("http", &["render", "api", "engine"]),
+    ("http", &["render", "api", "engine", "http_server"]),
     ("operator", &["controllers", "http", "k8s", "telemetry", "engine"]),
     (
         "cli",
@@ -41,6 +29,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "operator",
             "controllers",
             "jobs",
+            "instance_manager",
             "plugin",
             "api",
             "backup",
@@ -70,6 +59,21 @@ fn sources(path: &Path) -> Vec<(String, String)> {
     }
     let name = path.strip_prefix(root()).unwrap().display().to_string();
     if name.ends_with(".rs") { vec![(name, fs::read_to_string(path).unwrap())] } else { Vec::new() }
+}
+
+/// Returns the path and the code of every file of a module, without comments and unit tests.
+fn code(module: &str) -> Vec<(String, String)> {
+    let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
+    let files = [module.to_owned(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
+    let files = files.concat().into_iter().filter(|(path, _)| !is_unit_test(path));
+    files.map(|(path, text)| (path, tests.replace_all(&text, "").into_owned())).collect()
+}
+
+/// Returns the files of some modules whose code matches `pattern`.
+fn files_with(modules: &[&str], pattern: &str) -> Vec<String> {
+    let pattern = Regex::new(pattern).unwrap();
+    let found = modules.iter().flat_map(|module| code(module)).filter(|(_, text)| pattern.is_match(text));
+    Vec::from_iter(BTreeSet::from_iter(found.map(|(path, _)| path)))
 }
 
 /// Returns the top-level modules that a text names after `crate::`, alone or in a `use` group.
@@ -102,16 +106,37 @@ fn modules_use_only_the_layers_below_them() {
         .count();
     // `compat` only keeps the paths of moved items.
     assert_eq!(declared - 1, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
-    let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
     for (module, allowed) in MODULES {
-        let files = [module.to_string(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
-        for (path, text) in files.concat().into_iter().filter(|(path, _)| !is_unit_test(path)) {
-            for used in used_modules(&tests.replace_all(&text, "")) {
+        for (path, text) in code(module) {
+            for used in used_modules(&text) {
                 let more = if path.starts_with(HTTP_BACKEND.0) { HTTP_BACKEND.1 } else { &[] };
                 assert!([&[*module, "core"], *allowed, more].concat().contains(&&*used), "{path} uses {used}");
             }
         }
     }
+}
+
+#[test]
+fn controllers_share_their_types_through_the_model_and_not_through_the_cluster_controller() {
+    let mut users = files_with(&["controllers"], r"\bcluster::");
+    users.retain(|path| !path.starts_with("src/controllers/cluster"));
+    assert_eq!(users, ["src/controllers/shared.rs"]);
+    assert_eq!(files_with(&["controllers/model"], r"controllers::|super::super"), [""; 0]);
+}
+
+#[test]
+fn control_loop_status_writes_and_tls_exist_once() {
+    let modules = ["controllers", "http", "http_server", "instance_manager", "jobs", "k8s", "operator"];
+    assert_eq!(files_with(&modules, r"\bapplier\("), ["src/controllers/control_loop.rs"]);
+    assert_eq!(files_with(&modules, r"\.(replace|patch)_status\("), ["src/k8s/status.rs"]);
+    assert_eq!(files_with(&modules, r"\bServerConfig\b"), ["src/http_server/tls.rs"]);
+}
+
+#[test]
+fn sql_for_mysql_is_in_its_own_crate() {
+    let sql = r#"\bmysql_async\b|"(SELECT|SET|INSERT|DELETE|FLUSH|KILL|RESET|SHOW (GLOBAL|CREATE)|(CREATE|ALTER|DROP) (USER|TABLE|DATABASE)) "#;
+    let found = files_with(&["controllers", "instance_manager", "jobs", "plugin"], sql);
+    assert_eq!(found, ["src/controllers/routing/clients/proxysql.rs"]);
 }
 
 /// Checks whether the file is a module that its parent declares with `#[cfg(test)]`, or is below such a module.

@@ -4,7 +4,7 @@
 //! runs the cluster. Comments on enum variants do not reach the CRD, so a field's comment must explain its values.
 //!
 //! Checks that need only the object itself are schema constraints and CEL rules, so `kubectl apply` rejects an invalid
-//! object with the reason. `k8s::controller` does the remaining validation.
+//! object with the reason. The cluster controller does the remaining validation.
 // The schema derive redeclares each struct inside a function, which triggers `unreachable_pub`. Clippy mistakes
 // `printcolumn` attributes with the same type for duplicates.
 #![allow(unreachable_pub, clippy::duplicated_attributes)]

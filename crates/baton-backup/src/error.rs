@@ -2,6 +2,7 @@
 
 use std::{fmt, io};
 
+use baton_mysql::local::SqlError;
 use serde::{Deserialize, Serialize};
 
 /// Result of an operation on a repository.
@@ -65,5 +66,11 @@ impl From<io::Error> for Error {
 impl From<tokio::task::JoinError> for Error {
     fn from(error: tokio::task::JoinError) -> Self {
         Kind::LocalFailure.error(error.to_string())
+    }
+}
+
+impl From<SqlError> for Error {
+    fn from(error: SqlError) -> Self {
+        Kind::LocalFailure.error(error.message)
     }
 }

@@ -2,7 +2,12 @@
 //! primary's with each segment, and the server that replays the segment gets them.
 
 use baton_core::instances::settings::Config;
-use baton_mysql::{binlog::follow::Source, error::SessionError, unlogged::Rows};
+use baton_mysql::{
+    binlog::follow::Source,
+    dialect::instance::archive::{LIBRARIES, variables},
+    error::SessionError,
+    unlogged::Rows,
+};
 
 /// The options, with MySQL's defaults.
 const RECORDED: [(&str, &str); 15] = [
@@ -23,14 +28,10 @@ const RECORDED: [(&str, &str); 15] = [
     ("partial_revokes", "OFF"),
 ];
 const PLUGINS: &str = "plugin_load_add";
-/// Selects the libraries that accounts and indexes can depend on.
-const LIBRARIES: &str = "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL \
-    AND PLUGIN_STATUS = 'ACTIVE' AND PLUGIN_TYPE IN ('AUTHENTICATION', 'FTPARSER') ORDER BY 1";
 
 /// Reads the options of a server that differ from the defaults.
 pub(crate) async fn read(session: &mut Source) -> Result<Config, SessionError> {
-    let names = RECORDED.map(|(name, _)| format!("'{name}'")).join(", ");
-    let rows = session.rows(&format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})")).await?;
+    let rows = session.rows(&variables(&RECORDED.map(|(name, _)| name))).await?;
     let values = rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok());
     let changed = values.filter(|[name, value]| !RECORDED.contains(&(name, value)));
     let libraries = Some(session.rows(LIBRARIES).await?.concat().join(";")).filter(|it| !it.is_empty());

@@ -2,6 +2,15 @@
 //!
 //! Keeping the statements in this module gives quoting a single implementation, and lets snapshot tests show them for
 //! each version. Any value that a server reported must go through [`quote`].
+//!
+//! # Example
+//!
+//! ```
+//! use baton_mysql::dialect::{binlog, quote};
+//!
+//! assert_eq!(quote("it's"), "'it''s'");
+//! assert_eq!(binlog::beginning("bin.000007"), "SHOW BINLOG EVENTS IN 'bin.000007' LIMIT 4");
+//! ```
 
 pub mod binlog;
 pub mod binlog_sync;
@@ -11,12 +20,16 @@ pub mod clone;
 pub mod errant;
 #[doc(hidden)]
 pub mod events;
+#[doc(hidden)]
+pub mod instance;
 pub(crate) mod own;
 pub mod probe;
 pub mod promotion;
 pub mod quarantine;
 pub mod semi_sync;
 pub(crate) mod survey;
+#[doc(hidden)]
+pub mod users;
 
 use baton_core::model::version::{Flavor, Version};
 
@@ -71,12 +84,16 @@ pub fn prepare(version: Version) -> String {
 }
 
 /// Quotes a name as an SQL identifier.
-fn identifier(name: &str) -> String {
+#[doc(hidden)]
+#[must_use]
+pub fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('\0', "").replace('`', "``"))
 }
 
 /// Quotes a user and a host as an SQL account name.
-fn account_name(user: &str, host: &str) -> String {
+#[doc(hidden)]
+#[must_use]
+pub fn account_name(user: &str, host: &str) -> String {
     format!("{}@{}", quote(user), quote(host))
 }
 

@@ -37,6 +37,8 @@ pub mod epochs;
 pub mod error;
 mod events;
 pub mod execute;
+#[doc(hidden)]
+pub mod local;
 pub mod login;
 pub mod options;
 mod passwords;

@@ -202,6 +202,17 @@ impl Session {
         Ok(())
     }
 
+    /// Runs one query within `budget_ms`, and returns its rows as text. NULL becomes an empty string.
+    #[doc(hidden)]
+    pub async fn text_rows(
+        &mut self,
+        label: &str,
+        text: &str,
+        budget_ms: u64,
+    ) -> Result<Vec<Vec<String>>, SessionError> {
+        Ok(self.query(label, text, 1, budget_ms).await?.iter().flatten().map(crate::local::texts).collect())
+    }
+
     /// Runs a batch of statements within `budget_ms`, and returns the rows of its first `results` result sets.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use crate::{
         repository::Settings,
         retention::Retention,
     },
-    controllers::{cluster::validate::Connect, instances::engine_view::EngineView},
+    controllers::{instances::engine_view::EngineView, model::connect::Connect},
 };
 
 /// Returns the name of a cluster's directory in the repository. A cluster that is created again gets another one, so

@@ -23,6 +23,7 @@ use crate::{
     k8s::{
         conditions::{self, cut},
         deadline::{CallError, call},
+        status::write_once,
     },
 };
 
@@ -64,12 +65,7 @@ pub(super) async fn write(
     status.completion_time = status.completion_time.or(succeeded.map(|_| Time(now)));
     let wanted = conditions::once(&status.phase, succeeded, &status.message);
     status.conditions = conditions::render(&before.conditions, &wanted, backup.metadata.generation, now);
-    if status == before {
-        return Ok(());
-    }
-    let (object, params) = (MysqlBackup { status: Some(status), ..backup.clone() }, PostParams::default());
-    let (api, name) = (api(client, backup), backup.name_any());
-    Box::pin(call("write the status of the MysqlBackup", api.replace_status(&name, &params, &object))).await.map(drop)
+    Box::pin(write_once(&api(client, backup), backup, status)).await
 }
 
 /// Acts on a summary that was made after the last backup had finished. With `postpones`, no backup starts.

@@ -1,15 +1,13 @@
-//! The task of one cluster.
+//! The backup controller of one cluster.
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt};
 use serde::Deserialize;
 use serde_json::json;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::{sync::watch, time::Instant};
 
 use super::{
     Problem, archiver, assignment,
@@ -35,7 +33,7 @@ use crate::{
         repository::Settings,
     },
     controllers::{
-        failover::records::stored,
+        control_loop::per_cluster::ClusterController,
         instances::{
             InstanceSettings, digest,
             engine_view::{EngineView, Marks},
@@ -48,6 +46,7 @@ use crate::{
         cache::get_with_spec,
         deadline::{CallError, call},
         secrets::SecretError,
+        stored_cluster,
     },
     telemetry::event::{
         Event,
@@ -73,6 +72,7 @@ pub(super) struct BackupController {
     shared: Shared,
     settings: Option<InstanceSettings>,
     key: ClusterKey,
+    objects: watch::Receiver<Objects>,
     marks: Marks,
     /// The last result of reading the objects, with its time and the UID and generation of the cluster.
     support: Option<(Instant, String, Result<Support, Problem>)>,
@@ -88,20 +88,27 @@ impl Drop for BackupController {
     }
 }
 
-impl BackupController {
-    pub(super) fn new(shared: &Shared, settings: Option<InstanceSettings>, key: ClusterKey) -> Self {
-        let (marks, support, archiver, report, debounce) = Default::default();
-        Self { shared: shared.clone(), settings, key, marks, support, archiver, report, debounce }
-    }
-
-    pub(super) async fn run(mut self, objects: watch::Receiver<Objects>) {
-        loop {
-            let current = objects.borrow().clone();
+impl ClusterController for BackupController {
+    fn run_once(&mut self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let objects = self.objects.borrow().clone();
             if self.shared.leads() {
-                Box::pin(self.reconcile(&current)).await;
+                Box::pin(self.reconcile(&objects)).await;
             }
-            sleep(INTERVAL).await;
-        }
+            INTERVAL
+        })
+    }
+}
+
+impl BackupController {
+    pub(super) fn new(
+        shared: &Shared,
+        settings: Option<InstanceSettings>,
+        key: ClusterKey,
+        objects: watch::Receiver<Objects>,
+    ) -> Self {
+        let (marks, support, archiver, report, debounce) = Default::default();
+        Self { shared: shared.clone(), settings, key, objects, marks, support, archiver, report, debounce }
     }
 
     fn api(&self) -> &Client {
@@ -242,7 +249,7 @@ impl BackupController {
         (self.support, self.report) = (None, None);
         BackupsForgotten { cluster: &self.key }.emit(&self.shared.metrics);
         let status = status::cleared(&cluster.status.clone().unwrap_or_default());
-        stored::replace_status(self.api(), &cluster.metadata, &status).await
+        stored_cluster::write_status(self.api(), &cluster.metadata, &status).await
     }
 
     async fn write_status(
@@ -267,7 +274,7 @@ impl BackupController {
         if status == before || recovering || !self.shared.leads() {
             return Ok(());
         }
-        stored::replace_status(self.api(), &cluster.metadata, &status).await?;
+        stored_cluster::write_status(self.api(), &cluster.metadata, &status).await?;
         if let Some((reason, message)) = problem(&status, ARCHIVING)
             && problem(&before, ARCHIVING).is_none_or(|(old, _)| old != reason)
         {

@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::{Api, Client, ResourceExt, api::PostParams};
+use kube::{Api, Client, ResourceExt};
 
 use super::{Problem, cron::Schedule, lifecycle, objects::Objects, pods};
 use crate::{
@@ -12,7 +12,8 @@ use crate::{
     },
     k8s::{
         conditions::{self, DesiredCondition},
-        deadline::{CallError, call},
+        deadline::CallError,
+        status::write_once,
     },
 };
 
@@ -74,14 +75,8 @@ pub(super) async fn reconcile(
         conditions: conditions::render(&before.conditions, &wanted, schedule.metadata.generation, now),
         next_schedule_time: next.ok().filter(|_| !schedule.spec.suspend).map(Time),
     };
-    if status != before {
-        let api: Api<MysqlBackupSchedule> = Api::namespaced(client.clone(), &schedule.namespace().unwrap_or_default());
-        let (object, params) =
-            (MysqlBackupSchedule { status: Some(status), ..schedule.clone() }, PostParams::default());
-        Box::pin(call("write the status of the MysqlBackupSchedule", api.replace_status(&name, &params, &object)))
-            .await?;
-    }
-    Ok(())
+    let api = Api::namespaced(client.clone(), &schedule.namespace().unwrap_or_default());
+    Box::pin(write_once(&api, schedule, status)).await
 }
 
 /// Says which schedule has had no successful backup in time. `newest` is the time of the newest usable backup.

@@ -1,10 +1,12 @@
 //! Messages from the controller to the engine, one for each change to a cluster.
 
-use super::{status::Problem, validate::Desired};
+use super::validate::Desired;
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_registration::AuditEntry},
+    api::{MysqlFailover, MysqlOperation, MysqlSwitchover},
     core::model::id::ClusterKey,
 };
+
+pub use crate::controllers::model::resources::Refusal;
 
 /// A change to one cluster.
 #[derive(Debug)]
@@ -31,21 +33,4 @@ pub enum Change {
     Operations(Vec<MysqlOperation>),
     /// The `MysqlCluster` was deleted.
     Gone,
-}
-
-/// Rejection of one version of a `MysqlCluster`.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Refusal {
-    /// The rejected `metadata.generation`.
-    pub generation: Option<i64>,
-    /// Display name of the cluster.
-    pub cluster_name: String,
-    /// Reason for the rejection.
-    pub problem: Problem,
-    /// Whether the previous desired state must be dropped too. True if another `MysqlCluster` owns the cluster name, a
-    /// server or a route.
-    pub stop: bool,
-    /// Audit entries from the cluster's `MysqlRegistration`. The audit trail includes them even while the cluster is
-    /// rejected.
-    pub changes: Vec<AuditEntry>,
 }

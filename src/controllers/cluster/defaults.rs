@@ -18,9 +18,11 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    controllers::failover::records::stored::StoredCluster,
     core::model::id::ClusterKey,
-    k8s::deadline::{CallError, call},
+    k8s::{
+        deadline::{CallError, call},
+        stored_cluster::StoredCluster,
+    },
 };
 
 /// Section, field and default for existing servers.

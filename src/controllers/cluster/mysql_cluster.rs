@@ -26,7 +26,6 @@ use super::{
     reconcile::{Inputs, Reconciler},
     secret_cache::SecretCache,
     status::Problem,
-    watches::Watches,
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover},
@@ -35,8 +34,11 @@ use crate::{
     k8s::{
         audit::log_change,
         recovery_switch::{Recoveries, RecoverySwitchReceiver},
+        watches::Watches,
     },
 };
+
+pub use crate::controllers::model::Known;
 
 /// Capacity of the queue of requests to read a cluster's Secrets again.
 const REREADS_MAX: usize = 64;
@@ -68,9 +70,6 @@ pub struct Controller {
     secret_cache: SecretCache,
     shards: Option<Shards>,
 }
-
-/// The latest watched version of every `MysqlCluster`.
-pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
 
 /// Wrapper that implements `Debug` for the Kubernetes client.
 #[derive(Clone)]

@@ -8,10 +8,7 @@ use std::sync::{
 
 use tokio::sync::watch;
 
-use super::{
-    failpoint::passing,
-    inputs::{self, Objects},
-};
+use super::{failpoint::passing, inputs};
 use crate::{
     controllers::{
         failover::{
@@ -19,6 +16,7 @@ use crate::{
             switchovers::Switchovers,
         },
         hooks::Hooks,
+        model::resources::Objects,
         routing::services::Routing,
     },
     core::{

@@ -11,8 +11,9 @@ use tokio::{
     time::timeout,
 };
 
-use super::{inputs::ClusterResources, remote::Remote};
+use super::remote::Remote;
 use crate::{
+    controllers::model::resources::ClusterResources,
     core::{
         model::{gtid::GtidSet, id::ClusterKey, time::Mono},
         report::status::ClusterView,

@@ -14,12 +14,9 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{
-    inputs::ClusterResources,
-    registry::{ClusterHandle, ClusterRegistry},
-};
+use super::registry::{ClusterHandle, ClusterRegistry};
 use crate::{
-    controllers::shards::Shards,
+    controllers::{model::resources::ClusterResources, shards::Shards},
     core::model::id::ClusterKey,
     engine::{cluster_state::ClusterState, recording::Recording},
     http_client,

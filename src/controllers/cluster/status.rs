@@ -6,7 +6,7 @@
 mod quarantine;
 pub(super) mod workload;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -30,44 +30,16 @@ use crate::{
     telemetry::metrics::phase_name,
 };
 
+pub use crate::controllers::model::{
+    Problem,
+    exports::{Exported, Progress},
+};
+
 /// Maximum number of entries in `status.analyses`. The most urgent ones come first.
 const ANALYSES_MAX: usize = 32;
 /// Condition reason of a `MysqlCluster` that has no running engine, or whose topology belongs to another
 /// `MysqlCluster`.
 const NOT_SERVED: &str = "NotServed";
-
-/// A problem that prevents the operator from applying all or part of a cluster's spec.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
-    /// Condition reason in CamelCase.
-    pub category: String,
-    /// Description of the problem, with a hint on how to fix it.
-    pub message: String,
-}
-
-/// Progress of an export of errant transactions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Progress {
-    /// The Job has not started running yet.
-    Pending,
-    /// The Job is running.
-    Running,
-    /// The transactions are exported.
-    Succeeded,
-    /// The export failed, for the given reason.
-    Failed(String),
-}
-
-/// A running or finished export of a quarantined server's errant transactions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Exported {
-    /// Name of the export Job.
-    pub job: String,
-    /// Destination: the PersistentVolumeClaim and file, or the S3 URL.
-    pub place: String,
-    /// Progress of the export.
-    pub progress: Progress,
-}
 
 /// All inputs from which the status of a `MysqlCluster` is rendered.
 #[derive(Debug, Clone, PartialEq)]
@@ -148,12 +120,6 @@ pub(crate) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
     current.then(|| status.conditions.iter().all(|condition| condition.reason != NOT_SERVED))
 }
 
-/// Returns the servers in the status that have answered a probe. Listing an address in the spec is not enough for that.
-pub(crate) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
-    let probed = status.servers.iter().filter(|server| server.version.is_some());
-    probed.filter_map(|server| server.address.parse().ok()).collect()
-}
-
 /// Renders the new status from `input` and the currently stored status `previous`.
 #[must_use]
 pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
@@ -218,7 +184,7 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
 }
 
 /// Keeps the stored MySQL version of a server that has not answered since the operator started. The version marks the
-/// server as a member of this cluster ([`probed_servers`]).
+/// server as a member of this cluster ([`crate::controllers::model::probed_servers`]).
 fn keep_versions(servers: &mut [ServerStatus], previous: &[ServerStatus]) {
     let versions: BTreeMap<_, _> = previous.iter().map(|old| (&old.address, &old.version)).collect();
     for server in servers.iter_mut().filter(|server| server.version.is_none()) {

@@ -6,10 +6,10 @@
 //! The `MysqlFailover` record reports the progress of a running recovery. Most recoveries finish within two seconds, so
 //! the cluster's status is held back for that long and one write then reports the whole result.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
-use kube::{Api, Client, api::PostParams};
+use kube::{Api, Client};
 use tokio::{
     sync::{Semaphore, watch},
     time::{Instant, sleep, sleep_until},
@@ -21,12 +21,15 @@ use super::{
 };
 use crate::{
     api::{
-        FIELD_MANAGER, MysqlClusterStatus,
+        MysqlClusterStatus,
         mysql_cluster::{DurabilityMode, status::EffectiveSettings},
     },
-    controllers::failover::records::stored::{StoredCluster, clusters, parse_spec},
     core::model::id::ClusterKey,
-    k8s::deadline::{CallError, call},
+    k8s::{
+        deadline::{CALL, CallError, call},
+        status::update_from,
+        stored_cluster::{StoredCluster, clusters, parse_spec},
+    },
 };
 
 /// Minimum time between two ordinary status writes.
@@ -48,8 +51,6 @@ const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
 const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
 /// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
 const RECOVERY_PACE: Duration = Duration::from_secs(3);
-/// Maximum number of compare-and-swap attempts for one write.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
 const WRITES_MAX: usize = 8;
 
@@ -240,26 +241,11 @@ impl StatusWriter {
     }
 
     /// Writes the status by compare-and-swap, starting from `object`.
-    async fn replace(&mut self, mut object: StoredCluster, input: &StatusInput) -> Result<bool, CallError> {
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        for attempt in 1.. {
-            let stored = Stored::of(&object);
-            let Some(status) = stored.update(input) else {
-                self.newest = Some(stored);
-                return Ok(false);
-            };
-            object.status = Some(status);
-            let put = self.api.replace_status(&self.key.name, &params, &object);
-            match call("write the status of the MysqlCluster", put).await {
-                Ok(written) => {
-                    self.newest = Some(Stored::of(&written));
-                    return Ok(true);
-                }
-                Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => object = self.read().await?,
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(false)
+    async fn replace(&mut self, object: StoredCluster, input: &StatusInput) -> Result<bool, CallError> {
+        let change = |object: &StoredCluster| Ok::<_, Infallible>(Stored::of(object).update(input));
+        let updated = update_from(&self.api, object, CALL, change).await?;
+        self.newest = Some(Stored::of(&updated.object));
+        Ok(updated.written)
     }
 
     async fn read(&self) -> Result<StoredCluster, CallError> {

@@ -12,10 +12,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use kube::Client;
 use tokio::sync::{mpsc, watch};
 
-use super::{
-    inputs::{self, ClusterResources},
-    ports::ClusterPorts,
-};
+use super::{inputs, ports::ClusterPorts};
 use crate::{
     controllers::{
         cluster::{registry::ClusterHandle, validate},
@@ -28,6 +25,7 @@ use crate::{
             switchovers::Switchovers,
         },
         hooks::{self, Hooks},
+        model::{connect::session_options, resources::ClusterResources},
         routing::{self, Routes, services::Routing},
         shared::{JobSettings, Shared},
         tasks::{Task, next_round, send_if_changed, spawn},
@@ -137,7 +135,7 @@ struct Engine {
 impl Engine {
     fn start(shared: &Shared, key: &ClusterKey, spec: &Arc<validate::Desired>, resources: &ClusterResources) -> Self {
         let (desired, desired_receiver) = watch::channel(inputs::desired(spec));
-        let (options, options_receiver) = watch::channel(Arc::new(inputs::options(&spec.connect)));
+        let (options, options_receiver) = watch::channel(Arc::new(session_options(&spec.connect)));
         let (history, history_receiver) = watch::channel(inputs::history(&resources.objects, key));
         let (routing, routing_receiver) = watch::channel(routing(&shared.client, spec));
         let (view_sender, view) = watch::channel(None);
@@ -251,7 +249,7 @@ impl Engine {
         let in_view = |addr: &ServerAddr| view.iter().flat_map(|view| &view.servers).any(|server| server.addr == *addr);
         self.pods.update(&spec.policy.servers, |addr| spec.primary.as_ref() == Some(addr) || in_view(addr));
         drop(view);
-        let options = inputs::options(&spec.connect);
+        let options = session_options(&spec.connect);
         self.options.send_if_modified(|old| {
             let changed = !inputs::same_options(old, &options);
             if changed {

@@ -7,10 +7,7 @@ use futures::future::join;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    inputs::{ClusterResources, Objects},
-    remote, supervisor,
-};
+use super::{remote, supervisor};
 use crate::{
     controllers::{
         cluster::{
@@ -19,6 +16,7 @@ use crate::{
             mysql_cluster::Controller,
         },
         failover::{orphans::Orphans, records::history::ended},
+        model::resources::{ClusterResources, Objects},
         shards,
         shared::Shared,
         tasks::{Task, spawn},

@@ -6,15 +6,12 @@ mod failover;
 mod routing;
 mod servers;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
 use regex::Regex;
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::ExposeSecret;
 
 use super::{
     claims::Duplicate,
@@ -22,31 +19,22 @@ use super::{
     status::{Problem, workload},
 };
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec, mysql_cluster as wire, mysql_cluster::PromotionMatch,
-    },
+    api::{MysqlCluster, MysqlClusterSpec, mysql_cluster as wire, mysql_cluster::PromotionMatch},
     controllers::{
         failover::records::{membership::membership, rebuild},
         hooks::job,
         instances::members,
+        model::routes::external_routes,
         quarantine::export_job,
-        routing::{external::ExternalRoutes, services::ServiceConfig},
     },
-    core::instances::protocol::{CloneRequest, Password},
-    core::{
-        maintain::rebuild::Rebuild,
-        model::{
-            id::{AddrError, ClusterKey, Epoch, ServerAddr},
-            membership::Membership,
-            network::{Network, NetworkError},
-            policy::{
-                DiscoverFrom, Discovery, InstancePolicy, Policy, Promotion, PromotionRule, RelayLog, RuleMatch,
-                Verification, Within,
-                patterns::{Compiler, PatternError},
-            },
-            snapshot::workload::Recorded,
+    core::model::{
+        id::{AddrError, Epoch, ServerAddr},
+        network::{Network, NetworkError},
+        policy::{
+            DiscoverFrom, Discovery, InstancePolicy, Policy, Promotion, PromotionRule, RelayLog, RuleMatch,
+            Verification, Within,
+            patterns::{Compiler, PatternError},
         },
-        report::redact::{redact, unlike_user},
     },
     k8s::{
         names,
@@ -54,10 +42,13 @@ use crate::{
     },
 };
 
-pub(crate) use self::routing::external_routes;
 pub use self::{
     routing::{primary_service_config, routes},
     servers::{listed_addresses, servers, under_maintenance},
+};
+pub use crate::controllers::model::{
+    connect::{Account, Connect, Pem},
+    desired::Desired,
 };
 
 /// Reasons for rejecting a `MysqlCluster`.
@@ -137,139 +128,6 @@ impl Invalid {
     }
 }
 
-/// A MySQL account.
-#[derive(Debug, Clone)]
-pub struct Account {
-    /// User name.
-    pub user: String,
-    /// Password. Redacted in `Debug` output.
-    pub password: SecretString,
-}
-
-/// PEM-encoded certificates or private key.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Pem(pub Vec<u8>);
-
-impl std::fmt::Debug for Pem {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Pem({} bytes)", self.0.len())
-    }
-}
-
-/// Connection settings for the servers of a cluster.
-#[derive(Debug, Clone)]
-pub struct Connect {
-    /// The account with which Baton logs in.
-    pub account: Account,
-    /// The account from before the Secret changed. Tried once if a server rejects the current account.
-    pub account_before: Option<Account>,
-    /// Replication account to configure on replicas. With `None`, replicas keep their current account.
-    pub replication: Option<Account>,
-    /// TLS mode.
-    pub tls_mode: wire::TlsMode,
-    /// CA certificates.
-    pub ca: Option<Pem>,
-    /// Client certificate and private key.
-    pub client: Option<(Pem, Pem)>,
-    /// Host names for certificate verification, for servers that are addressed by IP.
-    pub tls_names: BTreeMap<ServerAddr, String>,
-    /// `discovery.networks`.
-    pub networks: Vec<Network>,
-    /// The hosts in `spec.servers`, in lower case, which may resolve to addresses outside `networks`. Empty if
-    /// `networks` is empty.
-    pub exempt_hosts: BTreeSet<String>,
-    /// User-defined SQL queries from `spec.queries`.
-    pub queries: wire::Queries,
-    /// `promotion.lagQuery`.
-    pub lag_query: Option<String>,
-    /// Whether a server's replicas are also read from `SHOW REPLICAS`.
-    pub read_replica_hosts: bool,
-    /// Whether Baton manages semi-sync. If so, every probe of the primary also reads its semi-sync settings.
-    pub keeps_semi_sync: bool,
-    /// Heartbeat period for replication channels that have none of their own, in milliseconds.
-    pub heartbeat_ms: u64,
-    /// Factor by which the background checks of a healthy server run less often.
-    pub check_factor: Option<u32>,
-}
-
-impl Connect {
-    /// Returns the address and the login with which another pod connects to `server`.
-    pub(crate) fn login(&self, server: &ServerAddr) -> CloneRequest {
-        let verifies = matches!(self.tls_mode, wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity);
-        let (user, password) =
-            (self.account.user.as_str(), secrecy::ExposeSecret::expose_secret(&self.account.password));
-        CloneRequest {
-            donor: server.to_string(),
-            user: user.to_owned(),
-            password: Password(password.to_owned()),
-            require_tls: verifies || self.tls_mode == wire::TlsMode::Required,
-            ca: self.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
-            tls_name: self.tls_names.get(server).cloned(),
-            inherited: None,
-        }
-    }
-
-    /// Returns `text` with the passwords of these accounts redacted.
-    pub(crate) fn redact(&self, text: &str) -> String {
-        let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);
-        redact(
-            text,
-            accounts.map(|account| (account.user.as_str(), account.password.expose_secret())).filter_map(unlike_user),
-        )
-    }
-}
-
-/// Desired state of one cluster: everything that the engine needs from its `MysqlCluster`.
-#[derive(Debug, Clone)]
-pub struct Desired {
-    /// Namespace and name of the object.
-    pub key: ClusterKey,
-    /// `metadata.uid`.
-    pub uid: String,
-    /// `metadata.generation`.
-    pub generation: Option<i64>,
-    /// `spec.domain`.
-    pub domain: Option<String>,
-    /// Detection, failover and promotion settings from the spec.
-    pub policy: Policy,
-    /// Connection settings.
-    pub connect: Connect,
-    /// `spec.hooks`.
-    pub hooks: Vec<wire::Hook>,
-    /// The Service that points to the primary.
-    pub routing: Option<ServiceConfig>,
-    /// All other routes: DNS, proxies, Consul keys and the replica Service.
-    pub routes: ExternalRoutes,
-    /// Servers whose pods are being deleted, with the UID of each pod.
-    pub leaving: BTreeMap<ServerAddr, String>,
-    /// Settings for exporting errant transactions.
-    pub export: Option<export_job::ExportSettings>,
-    /// Servers whose errant transactions have been exported according to the status, with the name of the export Job.
-    pub saved: BTreeMap<ServerAddr, String>,
-    /// `status.rebuilt`: the failover for whose old primary a rebuild has already been started.
-    pub rebuilt: Option<String>,
-    /// `status.quarantined[].rebuild` for each server.
-    pub rebuilds: BTreeMap<ServerAddr, Rebuild>,
-    /// `status.primary`.
-    pub primary: Option<ServerAddr>,
-    /// `status.epoch`.
-    pub epoch: Epoch,
-    /// `status.semiSync`.
-    pub semi_sync: Option<Membership>,
-    /// Discovered servers from `status.servers` that are still part of the cluster, or are its old primary or
-    /// quarantined.
-    pub known: BTreeSet<ServerAddr>,
-    /// `status.primaryWorkload`.
-    pub workload: Option<Recorded>,
-    /// Spec of the cluster's `MysqlRegistration`. Already merged into `policy`.
-    pub registered: Arc<MysqlRegistrationSpec>,
-    /// Error message for the first spec field that holds an invalid Kubernetes object name. Only the route or hook with
-    /// that field fails, and the cluster is still managed.
-    pub invalid_name: Option<String>,
-    /// Problem that keeps the instances from matching the spec.
-    pub instances_problem: Option<Problem>,
-}
-
 /// Returns the display name of a cluster. This is `spec.clusterName` if set, else the last result of
 /// `spec.queries.clusterName` as stored in the status, else the object's name.
 #[must_use]
@@ -331,7 +189,7 @@ pub fn validate(
         instances_problem: members::problem(cluster),
         hooks: spec.hooks.clone(),
         routing: primary_service_config(spec),
-        routes: routing::external_routes(&cluster.name_any(), spec),
+        routes: external_routes(&cluster.name_any(), spec),
         leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
         export: export_job::export_settings(spec, pods),
         saved: export_job::exported_servers(&status),

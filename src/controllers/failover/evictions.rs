@@ -8,8 +8,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     controllers::{
-        cluster::validate::Desired,
         failover::switchovers::{self, DeletionSwitchover, Switchovers},
+        model::desired::Desired,
         routing::RouteContext,
     },
     core::{

@@ -4,16 +4,15 @@
 use jiff::Timestamp;
 use kube::{Api, Client};
 
-use super::super::cluster::inputs::Objects;
 use crate::{
     api::MysqlFailover,
     controllers::{
-        cluster::inputs::ClusterResources,
         failover::{
             operations,
             records::history::{acknowledge, surplus},
             retention, switchovers,
         },
+        model::resources::{ClusterResources, Objects},
     },
     core::model::{id::ClusterKey, policy::Failover},
     k8s::deadline::CallError,

@@ -2,12 +2,12 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Api, Client, ResourceExt, api::PostParams};
+use kube::{Api, Client, ResourceExt};
 
-use super::records::translate::step_of;
+use super::records::{translate::step_of, update_error};
 use crate::{
     api::{
-        FIELD_MANAGER, MysqlOperation, MysqlOperationSpec, MysqlOperationStatus,
+        MysqlOperation, MysqlOperationSpec, MysqlOperationStatus,
         mysql_operation::{KeptStatus, OperationAction, OperationPhase},
     },
     core::{
@@ -15,15 +15,14 @@ use crate::{
         model::id::ServerAddr,
     },
     engine::ports::JournalError,
-    k8s::restored,
     k8s::{
         conditions,
-        deadline::{CallError, call},
+        deadline::CALL,
+        restored,
+        status::{UpdateError, update},
     },
 };
 
-/// Maximum number of compare-and-swap attempts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest message in a `MysqlOperation` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
@@ -143,27 +142,20 @@ impl Operations {
     /// [`JournalError::Lost`] if the operation has finished or was deleted, or if the API server rejects the write.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn report(&self, report: &Report) -> Result<(), JournalError> {
-        let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
         let name = &report.name;
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            let read = call("read the MysqlOperation", self.api.get_opt(name)).await;
-            let object = read.map_err(|error| unavailable(&error))?;
-            let Some(object) =
-                object.filter(|object| !is_finished(object) && object.uid().as_ref() == Some(&report.uid))
-            else {
+        let change = |object: &MysqlOperation| {
+            if is_finished(object) || object.uid().as_ref() != Some(&report.uid) {
                 return Err(JournalError::Lost(format!("MysqlOperation {name} has finished or was deleted")));
-            };
-            let object = MysqlOperation { status: Some(render_status(&object, report)), ..object };
-            let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-            let put = self.api.replace_status(name, &params, &object);
-            match call("write the MysqlOperation status", put).await {
-                Err(error) if error.is_conflict() => {}
-                // The API server rejected the write, and would reject a retry too.
-                Err(error) if error.is_refusal() => return Err(JournalError::Lost(error.to_string())),
-                written => return written.map(drop).map_err(|error| unavailable(&error)),
             }
+            Ok(Some(render_status(object, report)))
+        };
+        match update(&self.api, name, CALL, change).await {
+            // The API server rejected the write, and would reject a retry too.
+            Err(UpdateError::Write(error)) if error.is_refusal() && !error.is_conflict() => {
+                Err(JournalError::Lost(error.to_string()))
+            }
+            updated => updated.map(drop).map_err(|error| update_error("MysqlOperation", name, error)),
         }
-        Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlOperation {name}")))
     }
 }
 

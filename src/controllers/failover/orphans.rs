@@ -20,11 +20,12 @@ use tokio::{
     time::sleep,
 };
 
+use super::history::history_at;
 use crate::{
     api::MysqlCluster,
     controllers::{
-        cluster::inputs::{self, Objects},
         failover::{operations::Operations, records::Records, switchovers::Switchovers},
+        model::resources::Objects,
         shards,
         shared::Shared,
         tasks::{Task, spawn},
@@ -94,7 +95,7 @@ async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objec
     let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
     let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);
     // Includes requests that are scheduled for later, because no timer would bring them up again.
-    let open = |objects: Objects| inputs::history_at(&objects, &key, Timestamp::MAX);
+    let open = |objects: Objects| history_at(&objects, &key, Timestamp::MAX);
     loop {
         let waiting = open_uids(&open(objects.borrow_and_update().clone()));
         if waiting.is_empty() {

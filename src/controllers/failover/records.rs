@@ -19,7 +19,6 @@ pub mod membership;
 pub(crate) mod pods;
 pub mod rebuild;
 mod requests;
-pub(crate) mod stored;
 pub mod translate;
 
 use std::time::Duration;
@@ -28,6 +27,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 use tokio::sync::Mutex;
+use translate::{read_phase, status_of};
 
 use crate::{
     api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
@@ -39,15 +39,13 @@ use crate::{
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
-        deadline::{CallError, within},
+        deadline::{CAS_ATTEMPTS_MAX, CallError, within},
+        status::{UpdateError, replace},
+        stored_cluster::{self, StoredCluster},
     },
     telemetry::metrics::phase_name,
 };
-use stored::StoredCluster;
-use translate::{read_phase, status_of};
 
-/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Deadline for each API call about a `MysqlFailover` record. It is short, because these calls are on the failover
 /// path.
 pub(crate) const BUDGET: Duration = Duration::from_secs(2);
@@ -98,6 +96,18 @@ fn contended(kind: &str, name: &str) -> JournalError {
     JournalError::Unavailable(format!("repeated write conflicts on {kind} {name}"))
 }
 
+/// Converts a failed status update of the object `name`, which has the kind `kind`. An object that was deleted is lost.
+pub(super) fn update_error(kind: &str, name: &str, error: UpdateError<JournalError>) -> JournalError {
+    match error {
+        UpdateError::Declined(error) => error,
+        UpdateError::Write(error) if error.is_conflict() => contended(kind, name),
+        UpdateError::Read(error) | UpdateError::Write(error) if error.is_not_found() => {
+            JournalError::Lost(format!("{kind} {name} was deleted"))
+        }
+        UpdateError::Read(error) | UpdateError::Write(error) => unavailable(&error),
+    }
+}
+
 /// Returns a message that names the process that executes the `MysqlFailover` `name`.
 fn executed_by(name: &str, executor: Option<&str>) -> String {
     match executor {
@@ -114,7 +124,7 @@ impl Records {
     /// Creates the store for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: ClusterKey) -> Self {
-        let clusters = stored::clusters(client, &key.namespace);
+        let clusters = stored_cluster::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
         let (newest, pods) = Default::default();
         Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, limiter: None, pods }
@@ -220,9 +230,7 @@ impl Records {
                 Swap::Done => break,
                 Swap::Write(status) => record.status = Some(self.pods.added_to(status)),
             }
-            let params = params();
-            let put = self.records.replace_status(&name, &params, &record);
-            match within(self.budget, "write the MysqlFailover status", put).await {
+            match replace(&self.records, &record, self.budget, "write the MysqlFailover status").await {
                 Ok(written) => {
                     *self.newest.lock().await = Some(written);
                     return Ok(());
@@ -261,9 +269,7 @@ impl Records {
                 return Ok(());
             }
             cluster.status = Some(status);
-            let params = params();
-            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
-            match within(self.budget, what, put).await {
+            match replace(&self.clusters, &cluster, self.budget, what).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
                 // The write may have taken effect despite the error, so read the status again.
@@ -286,9 +292,7 @@ impl Records {
                 Swap::Done => return Ok(()),
                 Swap::Write(status) => cluster.status = Some(status),
             }
-            let params = params();
-            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
-            match within(self.budget, "raise status.epoch of the MysqlCluster", put).await {
+            match replace(&self.clusters, &cluster, self.budget, "raise status.epoch of the MysqlCluster").await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
                 Err(error) => {

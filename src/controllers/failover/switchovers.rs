@@ -16,6 +16,7 @@ use super::records::{
     BUDGET,
     hooks::{HookRunState, status_of},
     translate::recovery_of,
+    update_error,
 };
 use crate::{
     api::{
@@ -35,11 +36,12 @@ use crate::{
         },
     },
     engine::ports::JournalError,
-    k8s::restored,
     k8s::{
         apply::owned_by,
         conditions,
-        deadline::{CallError, call, within},
+        deadline::{CALL, CallError, call, within},
+        restored,
+        status::{update, write_once},
     },
 };
 
@@ -55,8 +57,6 @@ pub(crate) const ATTEMPTS_MAX: usize = 3;
 const REFUSAL_HOOK_WINDOW: Duration = Duration::from_secs(600);
 /// Number of recent switchovers from which a dry run estimates how long writes will be blocked.
 const RECENT_COUNT: usize = 5;
-/// Maximum number of compare-and-swap attempts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest message in a `MysqlSwitchover` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
@@ -426,21 +426,16 @@ impl Switchovers {
         uid: &str,
         status: impl Fn(&MysqlSwitchover) -> Option<MysqlSwitchoverStatus>,
     ) -> Result<(), JournalError> {
-        let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            let read = call("read the MysqlSwitchover", self.api.get_opt(name)).await;
-            let object = read.map_err(|error| unavailable(&error))?;
-            let object = object.filter(|object| object.uid().as_deref() == Some(uid));
-            let Some((object, status)) = object.and_then(|object| status(&object).map(|status| (object, status)))
-            else {
-                return Err(JournalError::Lost(format!("MysqlSwitchover {name} has finished or was deleted")));
-            };
-            match self.write(&object, status).await {
-                Err(error) if error.is_conflict() => {}
-                written => return written.map_err(|error| unavailable(&error)),
-            }
-        }
-        Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlSwitchover {name}")))
+        let change = |object: &MysqlSwitchover| {
+            let wanted = (object.uid().as_deref() == Some(uid)).then(|| status(object)).flatten();
+            wanted
+                .map(Some)
+                .ok_or_else(|| JournalError::Lost(format!("MysqlSwitchover {name} has finished or was deleted")))
+        };
+        update(&self.api, name, CALL, change)
+            .await
+            .map(drop)
+            .map_err(|error| update_error("MysqlSwitchover", name, error))
     }
 
     /// Updates the status of each switchover from its `MysqlFailover` record.
@@ -450,23 +445,12 @@ impl Switchovers {
     pub async fn follow(&self, all: &[MysqlSwitchover], records: &[MysqlFailover]) -> Result<(), CallError> {
         for object in all {
             let Some(status) = status_from_record(object, records, Timestamp::now()) else { continue };
-            match self.write(object, status).await {
+            match write_once(&self.api, object, status).await {
                 Err(error) if !error.is_conflict() && !error.is_not_found() => return Err(error),
                 _ => {}
             }
         }
         Ok(())
-    }
-
-    async fn write(&self, object: &MysqlSwitchover, status: MysqlSwitchoverStatus) -> Result<(), CallError> {
-        if object.status.as_ref() == Some(&status) {
-            return Ok(());
-        }
-        let object = MysqlSwitchover { status: Some(status), ..object.clone() };
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        let name = object.name_any();
-        let put = self.api.replace_status(&name, &params, &object);
-        call("write the MysqlSwitchover status", put).await.map(drop)
     }
 }
 

@@ -4,7 +4,7 @@
 #[doc(hidden)]
 pub use crate::controllers::fleet::members;
 
-use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, sync::OnceLock, time::Duration};
 
 use futures::{
     StreamExt,
@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client, ResourceExt,
-    api::{ListParams, PostParams},
+    api::ListParams,
     core::DeserializeGuard,
     runtime::watcher::{self, Event},
 };
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 
 use crate::{
     api::{
-        FIELD_MANAGER, MysqlFleet, MysqlFleetStatus,
+        MysqlFleet, MysqlFleetStatus,
         common::Truth,
         mysql_fleet::{HttpSource, Seed, SqlSource},
     },
@@ -40,8 +40,9 @@ use crate::{
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
-        deadline::{CallError, LIST, call, within},
+        deadline::{CALL, CallError, LIST, call, within},
         secrets::{SecretError, fetch},
+        status::update,
     },
 };
 
@@ -357,18 +358,13 @@ impl Fleets {
     pub async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
         let api: Api<cache::Trimmed<MysqlFleet>> =
             cache::lean(Api::namespaced(self.client.clone(), &fleet.key().namespace));
-        let name = &fleet.key().name;
-        let mut object = call("read the MysqlFleet", api.get(name)).await?;
-        let before = object.0.status.take().unwrap_or_default();
-        let status = status(found, &before, fleet.object.metadata.generation);
-        if status == before {
-            return Ok(());
-        }
-        object.0.status = Some(status);
-        // Trimming can add an annotation and a finalizer whose names are invalid.
-        (object.0.metadata.annotations, object.0.metadata.finalizers) = (None, None);
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        call("write the status of the MysqlFleet", api.replace_status(name, &params, &object)).await.map(drop)
+        let change = |object: &cache::Trimmed<MysqlFleet>| {
+            let before = object.0.status.clone().unwrap_or_default();
+            Ok::<_, Infallible>(
+                Some(status(found, &before, fleet.object.metadata.generation)).filter(|status| *status != before),
+            )
+        };
+        Ok(update(&api, &fleet.key().name, CALL, change).await.map(drop)?)
     }
 }
 

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 use super::{HookContext, unrecorded::event_id};
 use crate::{
     controllers::{
-        cluster::validate::Desired,
         failover::records::hooks::HookRunState,
         hooks::job::{HookInvocation, job_may_have_expired, refusal, template},
+        model::desired::Desired,
     },
     core::{
         failover::{

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::Hooks;
 use crate::{
-    controllers::{cluster::inputs::Objects, failover::switchovers},
+    controllers::{failover::switchovers, model::resources::Objects},
     core::{
         failover::{
             hook::{self, Event},

@@ -19,9 +19,9 @@ use crate::{
             status::{InstanceStatus, Membership},
         },
     },
-    controllers::cluster::{
-        dereference::{Places, PodServer, servers_of},
-        status::Problem,
+    controllers::model::{
+        Problem,
+        pods::{Places, PodServer, servers_of},
     },
     core::model::{
         id::ServerAddr,

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::watch;
 
-use crate::{controllers::cluster::watches::Watches, core::instances::nodes};
+use crate::{core::instances::nodes, k8s::watches::Watches};
 
 /// Label of a node with its CPU architecture.
 pub(super) const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";

@@ -30,7 +30,7 @@ use crate::{
         MysqlCluster, MysqlClusterStatus,
         mysql_cluster::instances::{names, status::RevisionStatus},
     },
-    controllers::{failover::records::stored, shared::Shared},
+    controllers::shared::Shared,
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -44,6 +44,7 @@ use crate::{
     k8s::{
         cache::get_with_spec,
         deadline::{CallError, call},
+        stored_cluster,
     },
     telemetry::event::{
         Event,
@@ -381,7 +382,13 @@ impl InstanceController {
     async fn write_status(&self, cluster: &mut Cluster, status: MysqlClusterStatus) -> Result<(), Failure> {
         let rollout = status.rollout.clone().unwrap_or_default();
         if status != cluster.status {
-            self.replace_status(&cluster.object.metadata, &status).await?;
+            self.store_status(&cluster.object.metadata, &status).await?;
+        }
+        if let (Some(old), Some(new)) = (cluster.rollout.revisions.last(), rollout.revisions.last())
+            && old.name != new.name
+        {
+            let (changed, new_pods) = (super::spec::differences(old, new).join(", "), old.pod_hash != new.pod_hash);
+            tracing::info!(cluster = %self.key, revision = new.name, changed, new_pods, "the instances have a new revision");
         }
         let before = cluster.rollout.problem.as_ref().map(|problem| &problem.reason);
         if let Some(problem) = rollout.problem.as_ref().filter(|problem| Some(&problem.reason) != before) {
@@ -400,11 +407,11 @@ impl InstanceController {
         Ok(())
     }
 
-    async fn replace_status(&self, metadata: &ObjectMeta, status: &MysqlClusterStatus) -> Result<(), Failure> {
+    async fn store_status(&self, metadata: &ObjectMeta, status: &MysqlClusterStatus) -> Result<(), Failure> {
         if !self.shared.leads() {
             return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
         }
-        Ok(stored::replace_status(&self.shared.low_priority_client, metadata, status).await?)
+        Ok(stored_cluster::write_status(&self.shared.low_priority_client, metadata, status).await?)
     }
 
     /// Clears the status after `spec.instances` was removed. The CRD allows that only once the instances are told to stop.
@@ -414,7 +421,7 @@ impl InstanceController {
         status.conditions.retain(|condition| {
             condition.type_ != names::UP_TO_DATE && !status::EXPOSURE.contains(&condition.type_.as_str())
         });
-        self.replace_status(&object.metadata, &status).await
+        self.store_status(&object.metadata, &status).await
     }
 
     fn measure(&self, cluster: &Cluster, observed: &Observed, state: &State, support: &Support) {

@@ -20,7 +20,7 @@ use crate::{
         },
         quantity::Quantity,
     },
-    controllers::cluster::dereference::key_of,
+    controllers::model::key_of,
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -217,6 +217,21 @@ fn uses_metrics_port(template: &PodTemplateSpec) -> bool {
     sidecars
         .flat_map(|container| container.ports.iter().flatten())
         .any(|port| port.container_port == i32::from(METRICS_PORT))
+}
+
+/// Names the settings in which two revisions differ. All but `config` need new pods.
+pub(super) fn differences(old: &RevisionStatus, new: &RevisionStatus) -> Vec<&'static str> {
+    let RevisionStatus { image, config, resources, pod_template, restart, metrics, name: _, pod_hash: _, version: _ } =
+        new;
+    let settings = [
+        ("image", *image != old.image),
+        ("config", *config != old.config),
+        ("resources", *resources != old.resources),
+        ("PodTemplate", *pod_template != old.pod_template),
+        ("restart annotation", *restart != old.restart),
+        ("metrics", *metrics != old.metrics),
+    ];
+    settings.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect()
 }
 
 /// Converts a stored revision for the planner.

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     api::{mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
-    controllers::{cluster::inputs::ClusterResources, shared::Shared},
+    controllers::{model::resources::ClusterResources, shared::Shared},
     core::{
         instances::{
             cause::{Cause, Problem},

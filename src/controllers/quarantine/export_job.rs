@@ -9,9 +9,9 @@ use sha2::{Digest, Sha256};
 use crate::{
     api::{
         MysqlClusterStatus,
-        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, Tls, instances::names::LABEL_INSTANCE},
+        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, instances::names::LABEL_INSTANCE},
     },
-    controllers::cluster::dereference::PodServer,
+    controllers::model::{exports::Target, pods::PodServer},
     core::{
         instances::protocol,
         model::id::{ClusterKey, ServerAddr},
@@ -22,6 +22,8 @@ use crate::{
         pod::{Program, optional_secret, secret, secret_volume, text},
     },
 };
+
+pub use crate::controllers::model::exports::ExportSettings;
 
 /// Deadline of the export Job, in seconds. The program has a shorter deadline, so that it exits before Kubernetes kills
 /// it.
@@ -35,17 +37,6 @@ const KEEP_S: i32 = 86_400;
 const SET_MAX: usize = 32_768;
 /// Mount path of the export volume.
 const FOLDER: &str = "/export";
-
-/// Destination of an export.
-#[derive(Debug, Clone, PartialEq)]
-enum Target {
-    /// The PersistentVolumeClaim with this name.
-    Claim(String),
-    /// An S3 bucket.
-    S3(S3Export),
-    /// The volume of the instance itself, to which its manager exports. Holds the name of each instance by address.
-    Instances(BTreeMap<ServerAddr, String>),
-}
 
 impl Target {
     fn of(config: &mysql_cluster::Export) -> Option<Self> {
@@ -103,16 +94,6 @@ impl Target {
         ]);
         env
     }
-}
-
-/// Export settings of a cluster: the destination, and how the Job connects to MySQL.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ExportSettings {
-    target: Target,
-    credentials: String,
-    tls: Tls,
-    /// Host names for certificate verification, for servers that are addressed by IP.
-    names: BTreeMap<ServerAddr, String>,
 }
 
 /// Returns the export settings, or `None` if the spec configures no destination.
@@ -274,7 +255,12 @@ mod tests {
     }
 
     fn config(target: Target) -> ExportSettings {
-        ExportSettings { target, credentials: "shop".to_owned(), tls: Tls::default(), names: BTreeMap::new() }
+        ExportSettings {
+            target,
+            credentials: "shop".to_owned(),
+            tls: mysql_cluster::Tls::default(),
+            names: BTreeMap::new(),
+        }
     }
 
     fn bucket() -> S3Export {

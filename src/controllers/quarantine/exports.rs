@@ -8,11 +8,11 @@ use tokio::{sync::watch, time::Instant};
 use super::super::tasks::{Task, next_round, send_if_changed, spawn};
 use crate::{
     controllers::{
-        cluster::{
-            status::{Exported, Progress},
-            validate::Desired,
-        },
         instances::manager::Managers,
+        model::{
+            desired::Desired,
+            exports::{Exported, Progress},
+        },
         quarantine::export_job::{Export, ExportSettings},
         shared::Shared,
     },

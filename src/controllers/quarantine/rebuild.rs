@@ -5,10 +5,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::{
-    controllers::cluster::status::Progress,
     controllers::{
-        cluster::validate::Desired,
         failover::records::{Records, rebuild::RebuildPreconditions},
+        model::{desired::Desired, exports::Progress},
         quarantine::export_job::Export,
         shared::Shared,
     },

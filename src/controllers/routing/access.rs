@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     controllers::{
-        cluster::status::Problem,
+        model::Problem,
         routing::{
             allowed::AllowedRoutes,
             ownership::{Destination, RouteClaims, Slot},

@@ -1,4 +1,4 @@
-//! Desired state of the routes outside Kubernetes (a DNS name, proxies and Consul keys), and access to their Secrets.
+//! Access to the Secrets of the routes outside Kubernetes: a DNS name, proxies and Consul keys.
 
 use std::time::Duration;
 
@@ -6,99 +6,12 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use tokio::time::timeout;
 
-use super::services::ServiceConfig;
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
+
+pub use crate::controllers::model::routes::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute};
 
 /// Longest wait for reading a route's Secret again. After that, the cached copy is used.
 const REREAD_TIMEOUT: Duration = Duration::from_millis(300);
-
-/// A DNS name that points to the primary.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DnsRoute {
-    /// Name server as host:port.
-    pub server: String,
-    /// DNS zone to update.
-    pub zone: String,
-    /// DNS name to update.
-    pub name: String,
-    /// TTL of the record, in seconds.
-    pub ttl_s: u32,
-    /// Secret with the TSIG key.
-    pub secret: Option<String>,
-}
-
-/// An HAProxy server entry that points to the primary.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HaProxyRoute {
-    /// Name of the proxy in `spec.routing.proxies`.
-    pub name: String,
-    /// Address of the HAProxy Runtime API, as host:port.
-    pub address: String,
-    /// Server entry to update, as `backend/server`.
-    pub server: String,
-}
-
-/// ProxySQL hostgroups that point to the cluster's servers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProxySqlRoute {
-    /// Name of the proxy in `spec.routing.proxies`.
-    pub name: String,
-    /// Address of the ProxySQL admin interface, as host:port.
-    pub address: String,
-    /// Secret with the ProxySQL admin account.
-    pub secret: String,
-    /// The hostgroup of the primary.
-    pub writer: u32,
-    /// The hostgroup of the replicas that receive read traffic.
-    pub reader: Option<u32>,
-}
-
-/// Consul keys that hold the primary's address, in one datacenter.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConsulRoute {
-    /// URL of the Consul HTTP API.
-    pub url: String,
-    /// Main key. The keys for the host name, port and IP addresses are below it.
-    pub key: String,
-    /// Consul datacenter. `None` uses the agent's own.
-    pub datacenter: Option<String>,
-    /// Secret with a token and certificates.
-    pub secret: Option<String>,
-}
-
-/// All routes that a cluster's spec requests, except the primary Service.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ExternalRoutes {
-    /// DNS name of the primary.
-    pub dns: Option<DnsRoute>,
-    /// HAProxy server entries for the primary.
-    pub proxies: Vec<HaProxyRoute>,
-    /// ProxySQL hostgroups.
-    pub hostgroups: Vec<ProxySqlRoute>,
-    /// Consul keys, with one entry per datacenter.
-    pub keys: Vec<ConsulRoute>,
-    /// The Service that points to the replicas.
-    pub readers: Option<ServiceConfig>,
-    /// The name and the options of each Service.
-    #[doc(hidden)]
-    pub options: Vec<(String, crate::api::mysql_cluster::routing::ServiceOptions)>,
-}
-
-impl ExternalRoutes {
-    /// Returns a short description of each route that points to the primary, for messages.
-    #[must_use]
-    pub fn writers(&self) -> Vec<String> {
-        let names = self.dns.iter().map(|dns| format!("DNS name {}", dns.name));
-        let proxies = self.proxies.iter().map(|proxy| &proxy.name);
-        let proxies =
-            proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("proxy {name}"));
-        let keys = self.keys.iter().map(|config| match &config.datacenter {
-            Some(datacenter) => format!("Consul key {} in datacenter {datacenter}", config.key),
-            None => format!("Consul key {}", config.key),
-        });
-        names.chain(proxies).chain(keys).collect()
-    }
-}
 
 /// Reads the Secret of an external route. The last copy is cached and used while the API server is unavailable, so that
 /// a failover does not depend on this read.

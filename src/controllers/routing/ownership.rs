@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::{
     api::MysqlCluster,
     controllers::{
-        cluster::{status::probed_servers, validate::external_routes},
+        model::{probed_servers, routes::external_routes},
         routing::external::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute},
     },
     core::{

@@ -36,6 +36,8 @@ use crate::{
 };
 use objects::{Family, claim, endpoint_of, owned_by_uid, service, slice, slice_name};
 
+pub use crate::controllers::model::routes::{ServiceConfig, ServiceRole};
+
 /// Deadline for each API call. It is short, because routing is on the failover path.
 const BUDGET: Duration = Duration::from_secs(2);
 
@@ -72,26 +74,6 @@ impl RoutingError {
             Self::NotAnAddress(_) => "RoutingUnavailable",
         }
     }
-}
-
-/// Role of the servers to which a Service points.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServiceRole {
-    /// The writable primary.
-    Primary,
-    /// The replicas that receive read traffic.
-    Replica,
-}
-
-/// A Service that a cluster's spec requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServiceConfig {
-    /// Name of the Service.
-    pub service: String,
-    /// Port of the Service.
-    pub port: u16,
-    /// Role of the servers behind the Service.
-    pub part: ServiceRole,
 }
 
 /// The primary Service of one cluster.

@@ -41,7 +41,7 @@ pub(super) async fn update(stored: &mut Stored<MysqlUser>, content: &Content) ->
 }
 
 async fn record(stored: &mut Stored<MysqlUser>, copies: &BTreeSet<String>) -> Result<(), Problem> {
-    stored.patch_status(json!({ "secretCopies": Some(copies).filter(|copies| !copies.is_empty()) })).await?;
+    stored.merge_status(json!({ "secretCopies": Some(copies).filter(|copies| !copies.is_empty()) })).await?;
     Ok(())
 }
 

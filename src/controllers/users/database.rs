@@ -5,16 +5,16 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{
+    names::{check_name, is_system_schema},
     primary::Primary,
     problem::Problem,
     reconcile::{Managed, Peer},
-    sql::{Needs, Statement, check_name, identifier, is_system_schema},
     stored::Stored,
 };
-use crate::controllers::optional_kinds::{self, Events};
 use crate::{
     api::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
-    mysql::dialect::quote,
+    controllers::optional_kinds::{self, Events},
+    mysql::dialect::users::{Statement, database},
 };
 
 impl Managed for MysqlDatabase {
@@ -70,8 +70,7 @@ impl Managed for MysqlDatabase {
     async fn remove(&self, primary: &mut Primary) -> Result<(), Problem> {
         let name = name(self);
         self.check()?;
-        // `IF EXISTS` instead of a query, which would not show a database on which Baton has no privileges.
-        primary.change(&Statement::new(format!("DROP DATABASE IF EXISTS {}", identifier(&name)), needs())).await
+        primary.change(&database::remove(&name)).await
     }
 }
 
@@ -79,18 +78,9 @@ fn name(database: &MysqlDatabase) -> String {
     database.spec.name.clone().unwrap_or_else(|| database.name_any())
 }
 
-fn needs() -> Needs {
-    Needs::Use("CREATE, ALTER, DROP ON *.*".to_owned())
-}
-
 /// Returns the default character set and collation of the database, if it exists.
 pub(super) async fn read(primary: &mut Primary, name: &str) -> Result<Option<[String; 2]>, Problem> {
-    let query = format!(
-        "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
-         WHERE LOWER(SCHEMA_NAME) = LOWER({})",
-        quote(name)
-    );
-    let rows = primary.rows::<3>(&query).await?;
+    let rows = primary.rows::<3>(&database::state(name)).await?;
     let is_it = |found: &str| found == name || primary.lower_case_names && found.to_lowercase() == name.to_lowercase();
     Ok(rows
         .into_iter()
@@ -100,18 +90,12 @@ pub(super) async fn read(primary: &mut Primary, name: &str) -> Result<Option<[St
 
 /// Returns the statement that makes the database match the spec, or `None` if it does.
 fn plan(name: &str, spec: &MysqlDatabaseSpec, found: Option<&[String; 2]>) -> Option<Statement> {
-    let wanted = [("CHARACTER SET", &spec.character_set), ("COLLATE", &spec.collation)];
+    let wanted = [spec.character_set.as_deref(), spec.collation.as_deref()];
     // Servers accept utf8 for utf8mb3, and report one or the other depending on their version.
     let canonical = |name: &str| name.to_ascii_lowercase().replace("utf8mb3", "utf8");
-    let same =
-        |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| canonical(it) == canonical(found));
-    let verb = match found {
-        None => "CREATE",
-        Some(found) if wanted.iter().zip(found).all(|((_, wanted), found)| same(wanted, found)) => return None,
-        Some(_) => "ALTER",
-    };
-    let options = wanted.iter().filter_map(|(option, value)| Some(format!(" {option} {}", quote(value.as_ref()?))));
-    Some(Statement::new(format!("{verb} DATABASE {}{}", identifier(name), options.collect::<String>()), needs()))
+    let same = |(wanted, found): (&Option<&str>, &String)| wanted.is_none_or(|it| canonical(it) == canonical(found));
+    let matches = found.is_some_and(|found| wanted.iter().zip(found).all(same));
+    (!matches).then(|| database::define(name, found.is_some(), wanted))
 }
 
 #[cfg(test)]

@@ -1,17 +1,17 @@
-//! The privileges that a `MysqlUser` may have, and the statements that turn one set of grants into another.
+//! The privileges that a `MysqlUser` may have.
 //!
 //! Privileges come from an allow list. Anything else could write to a fenced server, read the replication
 //! password, or obtain further privileges.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use regex::RegexBuilder;
 
 use super::{
+    names::{SYSTEM_SCHEMAS, check_name, is_system_schema},
     problem::Problem,
-    sql::{Needs, SYSTEM_SCHEMAS, Statement, check_name, identifier, is_system_schema},
 };
 use crate::api::mysql_user::Grant;
+
+pub(super) use crate::mysql::dialect::users::grants::{Grants, Level, changes};
 
 /// Allowed global privileges.
 const GLOBAL: [&str; 3] = ["PROCESS", "REPLICATION CLIENT", "SHOW DATABASES"];
@@ -39,36 +39,6 @@ const DATABASE: [&str; 6] =
 /// The only system schema that may be read.
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
 
-/// The object of a grant. Columns sort before tables, because a `REVOKE` on a table also removes its column grants.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Level {
-    Global,
-    /// A database name as the server stores it, which can be a pattern.
-    Database(String),
-    Column {
-        database: String,
-        table: String,
-        column: String,
-    },
-    Table {
-        database: String,
-        table: String,
-    },
-    /// `kind` is `PROCEDURE` or `FUNCTION`.
-    Routine {
-        database: String,
-        name: String,
-        kind: String,
-    },
-    /// A quoted account name.
-    Proxy(String),
-    /// A quoted role name.
-    Role(String),
-}
-
-/// The privileges at each level, in upper case.
-pub(super) type Grants = BTreeMap<Level, BTreeSet<String>>;
-
 /// The server settings that determine how names are stored in grants.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Naming {
@@ -78,47 +48,26 @@ pub(super) struct Naming {
     pub(super) literal: bool,
 }
 
-impl Level {
-    /// Formats privileges as in `GRANT`, up to the word `TO`.
-    fn clause<'a>(&self, privileges: impl Iterator<Item = &'a String>) -> String {
-        let column =
-            if let Self::Column { column, .. } = self { format!(" ({})", identifier(column)) } else { String::new() };
-        let privileges = privileges.map(|privilege| format!("{privilege}{column}")).collect::<Vec<_>>().join(", ");
-        match self {
-            Self::Global => format!("{privileges} ON *.*"),
-            Self::Database(database) => format!("{privileges} ON {}.*", identifier(database)),
-            Self::Column { database, table, .. } | Self::Table { database, table } => {
-                format!("{privileges} ON {}.{}", identifier(database), identifier(table))
-            }
-            Self::Routine { database, name, kind } => {
-                format!("{privileges} ON {kind} {}.{}", identifier(database), identifier(name))
-            }
-            Self::Proxy(account) => format!("PROXY ON {account}"),
-            Self::Role(role) => role.clone(),
-        }
-    }
-
-    /// Returns the privileges that an account may have at this level.
-    fn allowed(&self) -> Vec<&'static str> {
-        let (schemas, privileges): (Vec<_>, Vec<_>) = match self {
-            Self::Global => return GLOBAL.to_vec(),
-            Self::Proxy(_) | Self::Role(_) => return Vec::new(),
-            Self::Database(pattern) => (
-                SYSTEM_SCHEMAS.into_iter().filter(|schema| like(schema, pattern)).collect(),
-                TABLE.into_iter().chain(DATABASE).collect(),
-            ),
-            Self::Column { database, .. } | Self::Table { database, .. } => (
-                SYSTEM_SCHEMAS.into_iter().filter(|schema| schema.eq_ignore_ascii_case(database)).collect(),
-                TABLE.to_vec(),
-            ),
-            Self::Routine { database, .. } if is_system_schema(database) => return Vec::new(),
-            Self::Routine { .. } => return vec!["EXECUTE", "ALTER ROUTINE"],
-        };
-        match schemas.as_slice() {
-            [] => privileges,
-            [PERFORMANCE_SCHEMA] => vec!["SELECT"],
-            _ => Vec::new(),
-        }
+/// Returns the privileges that an account may have at a level.
+fn allowed(level: &Level) -> Vec<&'static str> {
+    let (schemas, privileges): (Vec<_>, Vec<_>) = match level {
+        Level::Global => return GLOBAL.to_vec(),
+        Level::Proxy(_) | Level::Role(_) => return Vec::new(),
+        Level::Database(pattern) => (
+            SYSTEM_SCHEMAS.into_iter().filter(|schema| like(schema, pattern)).collect(),
+            TABLE.into_iter().chain(DATABASE).collect(),
+        ),
+        Level::Column { database, .. } | Level::Table { database, .. } => (
+            SYSTEM_SCHEMAS.into_iter().filter(|schema| schema.eq_ignore_ascii_case(database)).collect(),
+            TABLE.to_vec(),
+        ),
+        Level::Routine { database, .. } if is_system_schema(database) => return Vec::new(),
+        Level::Routine { .. } => return vec!["EXECUTE", "ALTER ROUTINE"],
+    };
+    match schemas.as_slice() {
+        [] => privileges,
+        [PERFORMANCE_SCHEMA] => vec!["SELECT"],
+        _ => Vec::new(),
     }
 }
 
@@ -143,7 +92,7 @@ pub(super) fn wanted(spec: &[Grant], naming: Naming) -> Result<Grants, Problem> 
     for (index, grant) in spec.iter().enumerate() {
         let field = format!("spec.grants[{index}]");
         let level = level(&field, grant, naming)?;
-        let mut allowed = level.allowed();
+        let mut allowed = allowed(&level);
         allowed.extend(READER.into_iter().filter(|_| level == Level::Global));
         // `ALL` must mean what it means in MySQL, so it is refused where only some privileges are allowed.
         let allows_all = allowed.len() >= TABLE.len();
@@ -198,7 +147,7 @@ fn refusal(field: &str, privilege: &str, grant: &Grant, allowed: &[&str]) -> Pro
 /// Describes the first of an account's grants that a `MysqlUser` could not have.
 pub(super) fn refused(held: &Grants) -> Option<String> {
     held.iter().find_map(|(level, privileges)| {
-        let allowed = level.allowed();
+        let allowed = allowed(level);
         let refused = privileges.iter().find(|privilege| !allowed.contains(&privilege.as_str()))?;
         Some(level.clause(std::iter::once(refused)))
     })
@@ -212,30 +161,10 @@ pub(super) fn beyond(held: &Grants, wanted: &Grants) -> Option<String> {
     })
 }
 
-/// Returns the statements that grant what is missing and then revoke what is extra. A privilege that moves to another
-/// level is therefore never absent.
-pub(super) fn changes(account: &str, held: &Grants, wanted: &Grants) -> Vec<Statement> {
-    let mut statements = Vec::new();
-    for (verb, preposition, these, except) in [("GRANT", "TO", wanted, held), ("REVOKE", "FROM", held, wanted)] {
-        for (level, privileges) in these {
-            let differing: Vec<_> =
-                privileges.iter().filter(|it| except.get(level).is_none_or(|all| !all.contains(*it))).collect();
-            if differing.is_empty() {
-                continue;
-            }
-            let clause = level.clause(differing.into_iter());
-            let needs = match level {
-                Level::Role(_) => Needs::Use("ROLE_ADMIN ON *.*".to_owned()),
-                _ => Needs::Grant(clause.clone()),
-            };
-            statements.push(Statement::new(format!("{verb} {clause} {preposition} {account}"), needs));
-        }
-    }
-    statements
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use serde_json::{Value, json};
 
     use super::*;

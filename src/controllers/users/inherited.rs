@@ -9,9 +9,11 @@ use super::{
     grants::{self, Grants, Level},
     primary::Primary,
     problem::Problem,
-    sql::account_name,
 };
-use crate::mysql::dialect::quote;
+use crate::mysql::dialect::{
+    account_name,
+    users::{MANDATORY_ROLES, grants::grantees},
+};
 
 /// Another account or role whose grants reach the clients of an account.
 #[derive(Debug)]
@@ -39,12 +41,8 @@ pub(super) async fn read(
     host: &str,
     is_managed: impl Fn(&str) -> bool,
 ) -> Result<Vec<Source>, Problem> {
-    // The grant tables can have rows for which no account exists, and MySQL applies those too.
-    let tables = ["user", "db", "tables_priv", "procs_priv", "proxies_priv"];
-    let selects = tables.map(|table| format!("SELECT User, Host FROM mysql.{table} WHERE User = {}", quote(user)));
-    let query = format!("{} UNION SELECT User, Host FROM mysql.db WHERE User = ''", selects.join(" UNION "));
     let mut sources = Vec::new();
-    for [other_user, other_host] in primary.rows(&query).await? {
+    for [other_user, other_host] in primary.rows(&grantees(user)).await? {
         let lower = other_host.to_lowercase();
         let relation = match () {
             () if other_user.is_empty() => Relation::Everyone,
@@ -56,7 +54,7 @@ pub(super) async fn read(
         grants.retain(|level, _| relation != Relation::Everyone || matches!(level, Level::Database(_)));
         sources.push(Source { name: account_name(&other_user, &other_host), relation, grants });
     }
-    for [_, list] in primary.rows("SHOW GLOBAL VARIABLES LIKE 'mandatory_roles'").await? {
+    for [_, list] in primary.rows(MANDATORY_ROLES).await? {
         for (role, host) in roles(&list) {
             let grants = account::grants(primary, role, host).await?;
             sources.push(Source { name: account_name(role, host), relation: Relation::Everyone, grants });

@@ -6,11 +6,10 @@ use super::{
     account::Account,
     grants::{self, Grants},
     problem::Problem,
-    sql::{Needs, Statement},
 };
 use crate::{
     api::{MysqlUserSpec, mysql_user::Origin},
-    mysql::dialect::quote,
+    mysql::dialect::users::{Statement, account},
 };
 
 /// The desired state of an account.
@@ -22,11 +21,6 @@ pub(super) struct Wanted<'a> {
     pub(super) grants: &'a Grants,
     /// Time for which the previous password is kept, in seconds. Zero if the server cannot keep it.
     pub(super) keep_old_s: u64,
-}
-
-/// Returns the privilege that the account statements need.
-pub(super) fn create_user() -> Needs {
-    Needs::Use("CREATE USER ON *.*".to_owned())
 }
 
 /// Decides whether an object that manages no account yet may do so. `namesake` is an unmanaged account with the same
@@ -61,29 +55,26 @@ pub(super) fn admit(
 impl Wanted<'_> {
     /// Returns the statement that creates the account, without grants.
     pub(super) fn create(&self) -> Statement {
-        let tls = if self.spec.require_tls == Some(true) { " REQUIRE SSL" } else { "" };
-        let limit = self.spec.max_connections.map(|limit| format!(" WITH MAX_USER_CONNECTIONS {limit}"));
-        self.with_password("CREATE", &format!("{tls}{}", limit.unwrap_or_default()))
+        account::create(self.account, self.password, self.spec.require_tls == Some(true), self.spec.max_connections)
     }
 
     /// Returns the statements that make an existing account match. None of them depends on an earlier one.
     pub(super) fn changes(&self, found: &Account, password_matches: bool) -> Vec<Statement> {
-        let alter = |option: &str| Statement::new(format!("ALTER USER {} {option}", self.account), create_user());
         let mut statements = Vec::new();
         // MySQL cannot retain an empty password.
         let retains = !password_matches && self.keep_old_s > 0 && !found.hash.expose_secret().is_empty();
         if !password_matches {
-            statements.push(self.with_password("ALTER", if retains { " RETAIN CURRENT PASSWORD" } else { "" }));
+            statements.push(account::set_password(self.account, self.password, retains));
         }
         if found.has_old_password && !retains && found.password_age_s >= self.keep_old_s {
-            statements.push(alter("DISCARD OLD PASSWORD"));
+            statements.push(account::discard_old_password(self.account));
         }
         if let Some(required) = self.spec.require_tls.filter(|required| *required != found.requires_tls) {
-            statements.push(alter(if required { "REQUIRE SSL" } else { "REQUIRE NONE" }));
+            statements.push(account::require_tls(self.account, required));
         }
         let limit = self.spec.max_connections.unwrap_or_default();
         if limit != found.max_connections {
-            statements.push(alter(&format!("WITH MAX_USER_CONNECTIONS {limit}")));
+            statements.push(account::limit_connections(self.account, limit));
         }
         statements.extend(grants::changes(self.account, &found.grants, self.grants));
         statements
@@ -91,14 +82,7 @@ impl Wanted<'_> {
 
     /// Returns the statement that records the `creator` in the account, which outlives the object's status.
     pub(super) fn mark(&self, creator: &str) -> Statement {
-        let attribute = quote(&format!("{{\"batonMysqlUser\": \"{creator}\"}}"));
-        Statement::new(format!("ALTER USER {} ATTRIBUTE {attribute}", self.account), create_user())
-    }
-
-    fn with_password(&self, verb: &str, options: &str) -> Statement {
-        let text = |password: &str| format!("{verb} USER {} IDENTIFIED BY {password}{options}", self.account);
-        let password = quote(self.password.expose_secret());
-        Statement { text: text(&password).into(), label: text("[redacted]"), needs: create_user() }
+        account::mark(self.account, creator)
     }
 }
 

@@ -3,17 +3,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use mysql_async::Row;
 use secrecy::ExposeSecret;
 use tokio::time::Instant;
 
-use super::{
-    problem::Problem,
-    sql::{Needs, Statement, account_name},
-};
+use super::problem::Problem;
 use crate::{
     controllers::{
-        cluster::{inputs, ownership::Ownership, validate::Desired},
+        model::{connect::session_options, desired::Desired},
         shared::Shared,
     },
     core::model::{
@@ -21,6 +17,10 @@ use crate::{
         version::Version,
     },
     mysql::{
+        dialect::{
+            account_name,
+            users::{Needs, SESSION, Statement, account::read_accounts},
+        },
         error::SessionError,
         session::{ConnectionHints, Session},
     },
@@ -61,15 +61,14 @@ impl Primary {
         let shared = Shared { ownership: Some(shared.owners.subscribe(key)), ..shared.clone() };
         let addr = writable_primary(&shared, key)?;
         let cluster = shared.registry.resources(key).desired.ok_or_else(|| no_primary(key))?;
-        let (options, hints) = (inputs::options(&cluster.connect), ConnectionHints::default());
+        let (options, hints) = (session_options(&cluster.connect), ConnectionHints::default());
         let session = Box::pin(Session::connect(&addr, &options, &hints, "baton/users", TIMEOUT_MS)).await;
         let session = session.map_err(|error| {
             let error = cluster.connect.redact(&error.message);
             Problem::waiting(NOT_READY, format!("failed to connect to the primary {addr}: {error}"))
         })?;
         let mut primary = Self { cluster, addr, lower_case_names: false, shared, session, account: String::new() };
-        let query = "SELECT CURRENT_USER(), @@lower_case_table_names, @@global.read_only + 0";
-        let [account, lower_case, read_only] = primary.rows(query).await?.pop().ok_or_else(|| no_primary(key))?;
+        let [account, lower_case, read_only] = primary.rows(SESSION).await?.pop().ok_or_else(|| no_primary(key))?;
         if read_only != "0" {
             return Err(no_primary(key));
         }
@@ -85,9 +84,9 @@ impl Primary {
     /// Runs a query, and returns its `N` columns as text. NULL becomes an empty string.
     pub(super) async fn rows<const N: usize>(&mut self, query: &str) -> Result<Vec<[String; N]>, Problem> {
         let label = "the query for accounts or databases";
-        let results = self.session.query(label, query, 1, TIMEOUT_MS).await;
-        let results = results.map_err(|error| self.problem(label, &read_accounts(), error))?;
-        Ok(results.iter().flatten().map(|row| std::array::from_fn(|index| text(row, index))).collect())
+        let rows = self.session.text_rows(label, query, TIMEOUT_MS).await;
+        let rows = rows.map_err(|error| self.problem(label, &read_accounts(), error))?;
+        Ok(rows.iter().map(|row| std::array::from_fn(|index| row.get(index).cloned().unwrap_or_default())).collect())
     }
 
     /// Executes a statement. After a problem that is not `stalled`, the session must not be used again.
@@ -130,19 +129,9 @@ impl Primary {
     }
 }
 
-/// Returns the privilege with which Baton reads accounts and their grants.
-pub(super) fn read_accounts() -> Needs {
-    Needs::Use("SELECT ON mysql.*".to_owned())
-}
-
-fn text(row: &Row, index: usize) -> String {
-    let bytes = row.get_opt::<Vec<u8>, _>(index).and_then(Result::ok).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
 fn writable_primary(shared: &Shared, key: &ClusterKey) -> Result<ServerAddr, Problem> {
-    if let Some(Ownership::Conflict(conflict)) = shared.ownership.as_ref().map(|ownership| ownership.borrow().clone()) {
-        return Err(Problem::waiting(NOT_READY, conflict.problem().message));
+    if let Some(conflict) = shared.ownership_conflict() {
+        return Err(Problem::waiting(NOT_READY, conflict.message));
     }
     let view = shared.registry.view(key).filter(|view| view.recovering.is_none() && view.primary_accepts_clients());
     view.and_then(|view| view.primary).filter(|_| shared.leads()).ok_or_else(|| no_primary(key))

@@ -16,8 +16,7 @@ use tokio::sync::watch;
 use super::{RECHECK, primary::Primary, problem::Problem, secret, stored::Stored};
 use crate::{
     api::{MysqlCluster, mysql_user::Origin},
-    controllers::optional_kinds::Events,
-    controllers::{cluster::mysql_cluster::Known, shared::Shared},
+    controllers::{model::Known, optional_kinds::Events, shared::Shared},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},
 };

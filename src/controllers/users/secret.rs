@@ -10,7 +10,9 @@ use kube::{
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{password, primary::Primary, problem::Problem, reconcile::Managed, sql::is_system_schema, user::user_name};
+use super::{
+    names::is_system_schema, password, primary::Primary, problem::Problem, reconcile::Managed, user::user_name,
+};
 use crate::{
     api::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
     k8s::deadline::call,

@@ -18,6 +18,7 @@ use crate::{
         cache::{Lean, get_with_spec, lean},
         conditions::{self, DesiredCondition},
         deadline::{CallError, call},
+        status,
     },
 };
 
@@ -65,7 +66,7 @@ impl<K: Managed> Stored<K> {
     }
 
     pub(super) async fn set_origin(&mut self, origin: Option<Origin>) -> Result<(), CallError> {
-        self.patch_status(json!({ "origin": origin })).await.map(drop)
+        self.merge_status(json!({ "origin": origin })).await.map(drop)
     }
 
     /// Writes the conditions for the result of a reconciliation, and logs a change.
@@ -81,7 +82,7 @@ impl<K: Managed> Stored<K> {
         status["observedGeneration"] = json!(generation);
         status["conditions"] =
             json!(conditions::render(self.object.conditions(), &wanted, generation, Timestamp::now()));
-        if self.patch_status(status).await? {
+        if self.merge_status(status).await? {
             let (kind, namespace, name) = (K::kind(&()), self.object.namespace(), self.object.name_any());
             tracing::info!(%kind, namespace, name, reason, detail = message, "the status of a user or database changed");
         }
@@ -89,14 +90,9 @@ impl<K: Managed> Stored<K> {
     }
 
     /// Merges `fields` into the status. Returns whether any of them differed.
-    pub(super) async fn patch_status(&mut self, fields: Value) -> Result<bool, CallError> {
-        let stored = json!(self.object);
-        if fields.as_object().into_iter().flatten().all(|(field, value)| stored["status"][field] == *value) {
-            return Ok(false);
-        }
-        let patch = json!({ "metadata": { "resourceVersion": self.object.resource_version() }, "status": fields });
-        let name = self.object.name_any();
-        self.object = call("write the status", self.api.patch_status(&name, &params(), &Patch::Merge(patch))).await?.0;
+    pub(super) async fn merge_status(&mut self, fields: Value) -> Result<bool, CallError> {
+        let Some(object) = status::merge(&self.api, &self.object, fields).await? else { return Ok(false) };
+        self.object = object;
         Ok(true)
     }
 }

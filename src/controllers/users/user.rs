@@ -17,17 +17,17 @@ use super::{
     problem::Problem,
     reconcile::{Managed, Peer},
     secret::{self, Endpoint},
-    sql::{Statement, account_name},
     stored::Stored,
 };
-use crate::api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin};
 use crate::{
+    api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
     controllers::optional_kinds::{self, Events},
+    mysql::dialect::{
+        account_name,
+        users::{self, Statement},
+    },
     password_hash,
 };
-
-/// Keeps `GRANT` from creating an account without a password on MySQL 5.7, if the account was dropped meanwhile.
-const NO_AUTO_CREATE_USER: &str = "SET SESSION sql_mode = CONCAT(@@session.sql_mode, ',NO_AUTO_CREATE_USER')";
 
 impl Managed for MysqlUser {
     fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
@@ -74,7 +74,7 @@ impl Managed for MysqlUser {
         let user = stored.object.clone();
         check_cluster(&user, primary)?;
         if !primary.version().mysql_since((8, 0, 0)) {
-            primary.rows::<0>(NO_AUTO_CREATE_USER).await?;
+            primary.rows::<0>(users::NO_AUTO_CREATE_USER).await?;
         }
         let (name, host) = (user_name(&user), host(&user));
         let (account, found) = (account_name(&name, &host), account::read(primary, &name, &host).await?);
@@ -140,8 +140,7 @@ impl Managed for MysqlUser {
 
     async fn remove(&self, primary: &mut Primary) -> Result<(), Problem> {
         check_cluster(self, primary)?;
-        let text = format!("DROP USER IF EXISTS {}", account_name(&user_name(self), &host(self)));
-        primary.change(&Statement::new(text, plan::create_user())).await
+        primary.change(&users::account::remove(&account_name(&user_name(self), &host(self)))).await
     }
 
     async fn pass_to(&self, heir: &Self, client: &Client) -> Result<(), Problem> {

@@ -1,19 +1,9 @@
 //! The HTTP server, with optional TLS. It limits the number of concurrent connections, attaches the peer's identity to
 //! each request, and closes connections that send no request in time.
 
-use std::{
-    fmt, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
-    pin::pin,
-    time::Duration,
-};
+use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use axum::{Router, extract, http::Request};
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::conn::auto::Builder,
-    service::TowerToHyperService,
-};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -26,17 +16,18 @@ use tower::{Layer, util::MapRequestLayer};
 use super::{
     Access,
     connections::{Connections, Login, Slot},
-    tls::{self, Certificates, Files},
+    tls::{self, Files},
 };
-use crate::http::orchestrator;
+use crate::{
+    http::orchestrator,
+    http_server::{self, listen, tls::Certificates},
+};
 
 /// Maximum number of concurrent connections to the API.
 const CONNECTIONS: usize = 256;
 /// Maximum number of concurrent connections to the port for kubelet probes and metrics scrapes. No client logs in
 /// there, so any connection can be closed to make room for a new one.
 const OPEN_CONNECTIONS: usize = 1024;
-/// Maximum size of the request line and headers, in bytes.
-const HEADER_LEN_MAX: usize = 16 * 1024;
 /// Timeout for the TLS handshake, and separately for reading the headers of each request.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying after accepting a connection failed.
@@ -71,33 +62,13 @@ impl fmt::Debug for Server {
     }
 }
 
-/// Listens on `address`. If that is `[::]` and the kernel has no IPv6 support, listens on `0.0.0.0` instead.
-async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    match TcpListener::bind(address).await {
-        Err(error) => match without_ipv6(address, &error) {
-            Some(address) => TcpListener::bind(address).await,
-            None => Err(error),
-        },
-        bound => bound,
-    }
-}
-
-/// Returns the IPv4 address to try after binding `address` failed with `error`, or `None` if no fallback applies.
-fn without_ipv6(address: SocketAddr, error: &io::Error) -> Option<SocketAddr> {
-    let all = address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse;
-    all.then(|| (Ipv4Addr::UNSPECIFIED, address.port()).into())
-}
-
 impl Server {
     /// Listens on `address`, with TLS if `tls` is given.
     ///
     /// # Errors
     /// Fails if the address cannot be bound or the certificates cannot be loaded.
     pub async fn bind(address: SocketAddr, tls: Option<Files>) -> io::Result<Self> {
-        let certificates = match tls {
-            Some(files) => Some(Certificates::read(files).await.map_err(io::Error::other)?),
-            None => None,
-        };
+        let certificates = tls.as_ref().map(Files::load).transpose()?;
         Ok(Self { listener: listen(address).await?, certificates })
     }
 
@@ -139,10 +110,8 @@ impl Server {
                 sleep(PAUSE).await;
                 continue;
             };
-            let acceptor = match &mut self.certificates {
-                Some(certificates) => Some(certificates.acceptor().await),
-                None => None,
-            };
+            // The certificates were usable at the start, and unusable files never replace them.
+            let acceptor = self.certificates.as_mut().and_then(Certificates::acceptor);
             let client = serve_client(stream, address, slot.login.clone(), acceptor, router.clone(), stop.clone());
             clients.spawn(async move {
                 tokio::select! {
@@ -201,17 +170,8 @@ async fn serve_connection(
         request.extensions_mut().insert(login.clone());
         request
     };
-    let service = TowerToHyperService::new(MapRequestLayer::new(add_peer).layer(router));
-    // Use HTTP/1 only. Detecting the HTTP version would wait for the client's first bytes without a timeout.
-    let mut server = Builder::new(TokioExecutor::new()).http1_only();
-    server.http1().timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(HEADER_LEN_MAX);
-    let mut connection = pin!(server.serve_connection(TokioIo::new(stream), service));
-    // Connection errors, such as a client that disconnects during a request, are not worth logging.
-    tokio::select! {
-        _ = connection.as_mut() => return,
-        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
-    }
-    drop(connection.await);
+    let router = Router::new().fallback_service(MapRequestLayer::new(add_peer).layer(router));
+    http_server::serve_connection(stream, router, READ_TIMEOUT, stop.cancelled()).await;
 }
 
 #[cfg(test)]
@@ -312,21 +272,6 @@ mod tests {
         assert_eq!(refused.read(&mut [0]).await.unwrap(), 0, "a refused request must not count as a login");
     }
 
-    #[test]
-    fn wildcard_address_falls_back_to_ipv4_without_ipv6() {
-        // 97 is Linux's `EAFNOSUPPORT`, "Address family not supported by protocol".
-        let (unsupported, taken) = (io::Error::from_raw_os_error(97), io::Error::from(io::ErrorKind::AddrInUse));
-        for (address, error, instead) in [
-            ("[::]:8080", &unsupported, Some("0.0.0.0:8080")),
-            ("[::]:8080", &taken, None),
-            ("[::1]:8080", &unsupported, None),
-            ("127.0.0.1:8080", &unsupported, None),
-        ] {
-            let found = without_ipv6(address.parse().unwrap(), error);
-            assert_eq!(found, instead.map(|instead| instead.parse().unwrap()), "{address}: {error}");
-        }
-    }
-
     #[tokio::test]
     async fn client_certificate_authenticates_the_user() {
         let folder = Folder::new().unwrap();
@@ -357,10 +302,10 @@ mod tests {
         let folder = Folder::new().unwrap();
         certify(folder.path(), "tls", "/CN=baton", None);
         let files = Files { folder: folder.path().to_owned(), client_ca: None };
-        let mut certificates = Certificates::read(files.clone()).await.unwrap();
+        let mut certificates = files.load().unwrap();
         let mut accepts = async || {
             tokio::time::advance(READ_TIMEOUT).await;
-            Arc::clone(certificates.acceptor().await.config())
+            Arc::clone(certificates.acceptor().unwrap().config())
         };
         let first = accepts().await;
         assert!(Arc::ptr_eq(&accepts().await, &first));
@@ -369,6 +314,6 @@ mod tests {
         assert!(!Arc::ptr_eq(&second, &first));
         fs::write(folder.path().join("tls.key"), "no key").unwrap();
         assert!(Arc::ptr_eq(&accepts().await, &second));
-        assert!(Certificates::read(files).await.is_err(), "an invalid key must be refused at startup");
+        assert!(files.load().is_err(), "an invalid key must be refused at startup");
     }
 }

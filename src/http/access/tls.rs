@@ -1,21 +1,11 @@
-//! TLS for the API. The server certificate comes from a mounted Secret and is reloaded periodically, so renewing it
-//! needs no restart. This module also reads the common name from client certificates.
+//! TLS for the API: the locations of its certificates, and the common name of a client's certificate.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::PathBuf, time::Duration};
 
-use rustls::{
-    RootCertStore, ServerConfig,
-    crypto::ring,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    server::WebPkiClientVerifier,
-};
-use tokio::time::Instant;
-use tokio_rustls::TlsAcceptor;
+use rustls::pki_types::CertificateDer;
 use x509_cert::{Certificate, der::Decode};
+
+use crate::http_server::tls::{Certificates, Clients};
 
 /// Minimum time between two reads of the certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -29,89 +19,19 @@ pub struct Files {
     pub client_ca: Option<PathBuf>,
 }
 
-/// The loaded certificate files and the TLS acceptor built from them.
-pub(super) struct Certificates {
-    files: Files,
-    texts: Vec<Vec<u8>>,
-    acceptor: TlsAcceptor,
-    read: Instant,
-}
-
-async fn read(file: &Path) -> Result<Vec<u8>, String> {
-    tokio::fs::read(file).await.map_err(|error| format!("failed to read {}: {error}", file.display()))
-}
-
-async fn texts(files: &Files) -> Result<Vec<Vec<u8>>, String> {
-    let mut texts = vec![read(&files.folder.join("tls.crt")).await?, read(&files.folder.join("tls.key")).await?];
-    if let Some(client_ca) = &files.client_ca {
-        texts.push(read(client_ca).await?);
-    }
-    Ok(texts)
-}
-
-fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
-    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| {
-        "tls.crt (--api-tls) or the CA file (--api-client-ca) is not a valid PEM certificate file".to_owned()
-    })
-}
-
-fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
-    let [chain, key, client_ca @ ..] = texts else {
-        return Err("the API certificate or its key is missing; check --api-tls".to_owned());
-    };
-    let provider = Arc::new(ring::default_provider());
-    let describe = |error: &dyn std::fmt::Display| format!("failed to configure TLS for the API: {error}");
-    let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
-    let config = config.map_err(|error| describe(&error))?;
-    let config = match client_ca.first() {
-        Some(client_ca) => {
-            let mut roots = RootCertStore::empty();
-            for root in certificates(client_ca)? {
-                roots.add(root).map_err(|error| describe(&error))?;
-            }
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-            // A client without a certificate may still authenticate with a password or token.
-            let verifier = verifier.allow_unauthenticated().build().map_err(|error| describe(&error))?;
-            config.with_client_cert_verifier(verifier)
-        }
-        None => config.with_no_client_auth(),
-    };
-    let key = PrivateKeyDer::from_pem_slice(key)
-        .map_err(|_| "tls.key (--api-tls) contains no valid PEM private key".to_owned())?;
-    let config = config.with_single_cert(certificates(chain)?, key).map_err(|error| describe(&error))?;
-    Ok(Arc::new(config).into())
-}
-
-impl Certificates {
-    /// Loads the certificates from `files`.
-    pub(super) async fn read(files: Files) -> Result<Self, String> {
-        let texts = texts(&files).await?;
-        Ok(Self { acceptor: acceptor(&texts)?, files, texts, read: Instant::now() })
-    }
-
-    /// Returns the current TLS acceptor, reloading the files if a reload is due. If the new files are unusable, the
-    /// previous certificates stay in use.
-    pub(super) async fn acceptor(&mut self) -> TlsAcceptor {
-        if self.read.elapsed() >= RELOAD_INTERVAL {
-            self.read = Instant::now();
-            match texts(&self.files).await {
-                Ok(texts) if texts == self.texts => {}
-                Ok(texts) => match acceptor(&texts) {
-                    Ok(acceptor) => {
-                        tracing::info!("reloaded the API certificates");
-                        (self.texts, self.acceptor) = (texts, acceptor);
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to reload the API certificates; keeping the previous ones")
-                    }
-                },
-                Err(error) => {
-                    tracing::warn!(%error, "failed to reload the API certificates; keeping the previous ones")
-                }
-            }
-        }
-        self.acceptor.clone()
+impl Files {
+    /// Loads the certificates. Fails if they are unusable.
+    pub(super) fn load(&self) -> io::Result<Certificates> {
+        // A client without a certificate may still authenticate with a password or token.
+        let clients = self.client_ca.clone().map_or(Clients::Anonymous, Clients::MayHaveCertificate);
+        let mut certificates = Certificates::new(self.folder.clone(), clients, RELOAD_INTERVAL);
+        let failed = |error| {
+            io::Error::other(format!(
+                "failed to configure TLS for the API: {error}; check --api-tls and --api-client-ca"
+            ))
+        };
+        certificates.reload().map_err(failed)?;
+        Ok(certificates)
     }
 }
 

@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::cluster::{inputs::ClusterResources, status::tests::view},
+        controllers::{cluster::status::tests::view, model::resources::ClusterResources},
         core::{model::id::Epoch, report::status::Writer},
     };
 

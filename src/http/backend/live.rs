@@ -198,7 +198,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::cluster::{inputs::ClusterResources, validate::tests::desired},
+        controllers::{cluster::validate::tests::desired, model::resources::ClusterResources},
         core::{model::id::Epoch, report::status::ClusterView},
         engine::{cluster_state::StateRequest, facts::History},
         http::backend::ui::tests::{api_backend, with_shop},

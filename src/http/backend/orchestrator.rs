@@ -23,12 +23,12 @@ use crate::{
     api::MysqlCluster,
     controllers::{
         cluster::{
-            inputs::{self, ClusterResources},
             mysql_cluster::Known,
             registry::{ClusterHandle, ClusterRegistry, RESPONSE_TIMEOUT},
             status::is_managed,
         },
         failover::records::history::is_unacknowledged,
+        model::{connect::session_options, resources::ClusterResources},
         shards::Shards,
     },
     core::model::{
@@ -202,7 +202,7 @@ impl Clusters for ApiBackend {
         let desired = self.registry.handle(cluster).and_then(|handle| handle.resources.borrow().desired.clone());
         let unserved = format!("MysqlCluster {cluster} is no longer managed by this operator");
         Box::pin(async move {
-            let options = inputs::options(&desired.ok_or(unserved)?.connect);
+            let options = session_options(&desired.ok_or(unserved)?.connect);
             let found = binlog::locate(&server, &options, &errant).await;
             found.map_err(|error| format!("failed to read the binary logs of {server}: {error}"))
         })

@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::cluster::{inputs::ClusterResources, registry::ClusterHandle},
+        controllers::{cluster::registry::ClusterHandle, model::resources::ClusterResources},
         core::report::status::ClusterView,
         engine::{
             cluster_state::{ClusterState, StateRequest},

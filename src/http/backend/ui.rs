@@ -16,7 +16,7 @@ use serde_json::json;
 use super::orchestrator::{ApiBackend, caller_name};
 use crate::{
     api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::AuditEntry},
-    controllers::cluster::inputs::Objects,
+    controllers::model::resources::Objects,
     core::model::id::ClusterKey,
     engine::ports::Clock,
     http::{
@@ -131,10 +131,10 @@ pub(crate) mod tests {
     use tower::ServiceExt;
 
     use super::*;
+    use crate::controllers::model::resources::ClusterResources;
     use crate::{
         controllers::cluster::{
             change::Refusal,
-            inputs::ClusterResources,
             mysql_cluster::{Controller, Scope},
             registry::ClusterRegistry,
             status::Problem,

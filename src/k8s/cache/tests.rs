@@ -9,9 +9,9 @@ use crate::{
     api::{FINALIZER_RECOVERY, MysqlCluster, MysqlFailover, MysqlFleet, MysqlRegistration},
     controllers::{
         cluster::dereference::{Places, servers_of},
-        failover::records::{finalizer, stored::StoredCluster},
+        failover::records::finalizer,
     },
-    k8s::deadline::CALL,
+    k8s::{deadline::CALL, stored_cluster::StoredCluster},
     testing::api_server::ApiServer,
 };
 

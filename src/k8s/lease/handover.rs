@@ -4,10 +4,7 @@
 use kube::{ResourceExt, api::PostParams};
 
 use super::{Leader, pod, wire};
-use crate::k8s::deadline::call;
-
-/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const CAS_ATTEMPTS_MAX: u32 = 5;
+use crate::k8s::deadline::{CAS_ATTEMPTS_MAX, call};
 
 impl Leader {
     /// Asks the current leader to release the Lease, preferably to a pod whose name contains `to`. Does nothing if the

@@ -20,6 +20,7 @@ const TARGETS: &[(&str, &str)] = &[
     ("baton::app::reload", "baton::http::backend::reload"),
     ("baton::app::routes", "baton::controllers::routing"),
     ("baton::engine", "baton_engine"),
+    ("baton::jobs::instance", "baton::instance_manager"),
     ("baton::k8s::asked", "baton::k8s::requests"),
     ("baton::k8s::controller", "baton::controllers::cluster"),
     ("baton::k8s::fleets", "baton::controllers::fleet::resource"),

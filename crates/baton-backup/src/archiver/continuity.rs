@@ -23,7 +23,12 @@ pub(super) async fn find_break(primary: &mut Primary, log: &mut Log) -> Result<O
     let known = log.checkpoint.witness.clone().filter(|it| executed.has(&it.source, it.number));
     if let Some(witness) = known.as_ref().filter(|it| purged.has(&it.source, it.number)) {
         // A purge deletes the oldest files first.
-        let oldest = primary.rows("SHOW BINARY LOGS").await?.concat().first().map_or(0, |name| file_number(name));
+        let oldest = primary
+            .rows(baton_mysql::dialect::binlog::LIST)
+            .await?
+            .concat()
+            .first()
+            .map_or(0, |name| file_number(name));
         if witness.server == primary.uuid && oldest <= witness.file {
             return Ok(Some("its binary logs were reset"));
         }

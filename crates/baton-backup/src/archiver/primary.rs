@@ -8,6 +8,7 @@ use baton_mysql::{
         follow::{Position, Source},
         transactions::Transaction,
     },
+    dialect::instance::archive::{IDENTITY, log_status},
     unlogged::Rows,
 };
 use tokio::time::sleep;
@@ -16,9 +17,6 @@ use crate::{Kind, Result, protocol::Server, replay_options, shutdown};
 
 /// Interval and number of the checks whether a transaction that was read early has been confirmed.
 const CONFIRM: (Duration, u32) = (Duration::from_millis(100), 50);
-/// Selects the server's UUID, and whether Baton runs the server.
-const IDENTITY: &str = "SELECT @@global.server_uuid, EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES \
-    WHERE GRANTEE LIKE '''baton_manager''@%')";
 /// The databases whose changes no restore needs.
 const WITHOUT_DATA: [&str; 3] = ["information_schema", "performance_schema", "sys"];
 
@@ -70,10 +68,7 @@ impl Primary {
         if let [uuid, is_instance] = &primary.rows(IDENTITY).await?.concat()[..] {
             (primary.uuid, primary.is_instance) = (uuid.clone(), is_instance == "1");
         }
-        let renamed = primary.session.version().mysql_since((8, 2, 0));
-        primary.filter = filter_of(
-            &primary.rows(if renamed { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }).await?.concat(),
-        );
+        primary.filter = filter_of(&primary.rows(log_status(primary.session.version())).await?.concat());
         primary.read().await?;
         Ok(primary)
     }

@@ -7,6 +7,20 @@
 //! diverged histories.
 //!
 //! MySQL's grammar is defined in the MySQL reference manual, "GTID Sets".
+//!
+//! # Example
+//!
+//! A replica's errant transactions are those that its primary lacks:
+//!
+//! ```
+//! use baton_core::model::gtid::GtidSet;
+//!
+//! let primary: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-100".parse()?;
+//! let replica: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-98,8a94f357-aab4-11df-86ab-c80aa9429562:1".parse()?;
+//! assert_eq!(replica.subtract(&primary).to_string(), "8a94f357-aab4-11df-86ab-c80aa9429562:1");
+//! assert_eq!(primary.subtract(&replica).count(), 2);
+//! # Ok::<(), baton_core::model::gtid::GtidError>(())
+//! ```
 
 mod mariadb;
 #[cfg(test)]

@@ -6,7 +6,13 @@ use std::{
     time::Duration,
 };
 
-use mysql_async::{Row, Sid};
+use baton_core::model::{
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::FailureKind,
+    version::{Flavor, Version},
+};
+use mysql_async::Sid;
 use tokio::time::timeout;
 
 use super::{
@@ -21,12 +27,6 @@ use crate::{
     rows::Named,
     session::{ConnectionHints, Session},
     unlogged::Rows,
-};
-use baton_core::model::{
-    gtid::GtidSet,
-    id::ServerAddr,
-    observation::FailureKind,
-    version::{Flavor, Version},
 };
 
 /// Start and size of the range of server IDs for followers. The server disconnects another reader with the same ID.
@@ -129,9 +129,7 @@ impl Rows for Source {
     type Error = SessionError;
 
     async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>, SessionError> {
-        let value = |row: &Row, index| row.get_opt::<String, _>(index).and_then(Result::ok).unwrap_or_default();
-        let results = self.session.query("a query of the archiver", text, 1, QUERY_MS).await?;
-        Ok(results.iter().flatten().map(|row| (0..row.len()).map(|index| value(row, index)).collect()).collect())
+        self.session.text_rows("a query of the archiver", text, QUERY_MS).await
     }
 }
 

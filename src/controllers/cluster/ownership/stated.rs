@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     api::mysql_cluster::MysqlClusterStatus,
-    controllers::cluster::{claims::DUPLICATE_SERVER, status::probed_servers},
+    controllers::{cluster::claims::DUPLICATE_SERVER, model::probed_servers},
     core::model::id::ServerAddr,
 };
 

@@ -1,11 +1,14 @@
 //! Tests that the rendered status is complete, and that it changes only when the cluster's state does.
 
 use super::*;
-use crate::core::{
-    model::{id::ServerAddr, policy::PromotionRule},
-    report::{
-        readiness::Readiness,
-        status::{AnalysisView, Role},
+use crate::{
+    controllers::model::probed_servers,
+    core::{
+        model::{id::ServerAddr, policy::PromotionRule},
+        report::{
+            readiness::Readiness,
+            status::{AnalysisView, Role},
+        },
     },
 };
 

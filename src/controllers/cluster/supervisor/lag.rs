@@ -39,10 +39,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::{
-            cluster::{inputs::ClusterResources, registry::ClusterHandle},
-            tasks::spawn,
-        },
+        controllers::{cluster::registry::ClusterHandle, model::resources::ClusterResources, tasks::spawn},
         engine::{
             cluster_state::{ClusterState, StateRequest},
             facts::History,

@@ -6,7 +6,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    super::inputs::{self, Objects},
+    super::inputs,
     ClusterResources, Engine,
     event_limiter::EventRateLimiter,
     ownership::{ConflictLog, visible},
@@ -22,6 +22,7 @@ use crate::{
             garbage_collection::GarbageCollector, orphans, records::history::summary, switchovers::Switchovers,
         },
         instances::members::STOPPED,
+        model::resources::Objects,
         quarantine::exports::Exports,
         routing::services::Routing,
         shared::Shared,

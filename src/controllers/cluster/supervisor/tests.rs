@@ -8,13 +8,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::{
-    controllers::cluster::{
-        change::{Change, ClusterChange, Refusal},
-        leadership::drain_recoveries,
-        mysql_cluster::{Controller, Scope},
-        status::{self, Problem},
-        supervisors::{dispatch, supervise},
-        validate::tests::desired,
+    controllers::{
+        cluster::{
+            change::{Change, ClusterChange, Refusal},
+            leadership::drain_recoveries,
+            mysql_cluster::{Controller, Scope},
+            status::{self, Problem},
+            supervisors::{dispatch, supervise},
+            validate::tests::desired,
+        },
+        model::connect::session_options,
     },
     core::{
         election::Timing,
@@ -70,7 +73,7 @@ async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
 
 #[tokio::test]
 async fn probe_task_is_restarted_after_a_panic() {
-    let (_options, options) = watch::channel(Arc::new(inputs::options(&unreachable_spec().await.connect)));
+    let (_options, options) = watch::channel(Arc::new(session_options(&unreachable_spec().await.connect)));
     let defect = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&defect);
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || {
@@ -179,7 +182,7 @@ async fn graceful_shutdown_waits_for_a_running_switchover() {
 async fn cluster_ports(shared: &Shared) -> Arc<ClusterPorts> {
     let desired = unreachable_spec().await;
     let (key, client) = (desired.key.clone(), &shared.client);
-    let options = watch::channel(Arc::new(inputs::options(&desired.connect))).1;
+    let options = watch::channel(Arc::new(session_options(&desired.connect))).1;
     let hooks = Hooks::new(hooks::HookContext {
         shared: shared.clone(),
         records: Records::new(client, key.clone()),
@@ -195,7 +198,7 @@ async fn cluster_ports(shared: &Shared) -> Arc<ClusterPorts> {
 /// A server that is cloned from the primary has no replication channel, and so no replication account of its own.
 #[tokio::test]
 async fn rebuild_can_use_the_replication_account_read_from_a_replica() {
-    let unnamed = Options { replication: None, ..inputs::options(&unreachable_spec().await.connect) };
+    let unnamed = Options { replication: None, ..session_options(&unreachable_spec().await.connect) };
     let servers = MysqlServers::new(watch::channel(Arc::new(unnamed)).1, Arc::new(|| Mono(1)));
     assert!(!servers.has_account());
     let mut beside = CheckResults::default();

@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, iter};
 
 use crate::{
-    api::{
-        MysqlClusterSpec,
-        mysql_cluster::{Consul, HaProxy, ProxySql},
-    },
-    controllers::routing::{
-        external::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute},
-        services::{ServiceConfig, ServiceRole},
+    api::MysqlClusterSpec,
+    controllers::{
+        model::routes::external_routes,
+        routing::{
+            external::ExternalRoutes,
+            services::{ServiceConfig, ServiceRole},
+        },
     },
     core::model::{id::ClusterKey, policy::Reading},
 };
@@ -27,51 +27,6 @@ pub(crate) fn reading(spec: &MysqlClusterSpec) -> Reading {
 pub fn primary_service_config(spec: &MysqlClusterSpec) -> Option<ServiceConfig> {
     let service = spec.routing.as_ref()?.primary_service.clone()?;
     Some(ServiceConfig { service, port: spec.port, part: ServiceRole::Primary })
-}
-
-/// Returns all routes other than the primary Service: DNS name, proxies, Consul keys and the replica Service. `cluster`
-/// is the name of the object, which is used in default names.
-pub(crate) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> ExternalRoutes {
-    let routing = spec.routing.clone().unwrap_or_default();
-    let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
-    let dns = routing.dns.zip(name).map(|(zone, name)| DnsRoute {
-        server: zone.server,
-        zone: zone.zone,
-        name,
-        ttl_s: u32::try_from(zone.ttl.as_ms().div_ceil(1000)).unwrap_or(u32::MAX),
-        secret: zone.tsig_secret_name,
-    });
-    let proxies = routing.proxies.iter().filter_map(|proxy| {
-        let HaProxy { address, server } = proxy.haproxy.clone()?;
-        let server = server.unwrap_or_else(|| format!("{cluster}/primary"));
-        Some(HaProxyRoute { name: proxy.name.clone(), address, server })
-    });
-    let hostgroups = routing.proxies.iter().filter_map(|proxy| {
-        let ProxySql { address, secret_name: secret, writer_hostgroup: writer, reader_hostgroup: reader } =
-            proxy.proxysql.clone()?;
-        Some(ProxySqlRoute { name: proxy.name.clone(), address, secret, writer, reader })
-    });
-    let services = [
-        (routing.primary_service, routing.primary_service_options),
-        (routing.replica_service.clone(), routing.replica_service_options),
-    ];
-    let options =
-        services.into_iter().filter_map(|(name, options)| Some((name?, options.unwrap_or_default()))).collect();
-    let readers =
-        routing.replica_service.map(|service| ServiceConfig { service, port: spec.port, part: ServiceRole::Replica });
-    let keys = routing.consul.iter().flat_map(|consul| keys(cluster, consul)).collect();
-    ExternalRoutes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers, options }
-}
-
-fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulRoute> {
-    let route = ConsulRoute {
-        url: consul.url.trim_end_matches('/').to_owned(),
-        key: consul.key.clone().unwrap_or_else(|| format!("mysql/master/{cluster}")),
-        datacenter: None,
-        secret: consul.secret_name.clone(),
-    };
-    let of = |name: &String| ConsulRoute { datacenter: Some(name.clone()), ..route.clone() };
-    if consul.datacenters.is_empty() { vec![route] } else { consul.datacenters.iter().map(of).collect() }
 }
 
 /// Returns a name for each route of the cluster. No two clusters of a namespace may share one of these names.

@@ -1,10 +1,12 @@
 //! Tests that every spec field reaches the desired state, and that invalid specs and Secrets are rejected.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    controllers::routing::services::ServiceRole,
+    controllers::{model::routes::ServiceConfig, routing::services::ServiceRole},
     core::model::{
         observation::Identity,
         policy::{DataLoss, Detection, Failover, Mode, OldPrimary, SemiSync, ServerFacts, Tier},

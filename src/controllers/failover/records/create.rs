@@ -5,7 +5,6 @@ use kube::{ResourceExt, api::Resource};
 
 use super::{
     Records, first_start, params,
-    stored::StoredCluster,
     translate::{cause_of, role_of},
     unavailable,
 };
@@ -16,7 +15,7 @@ use crate::{
     },
     core::{failover::recovery::Recovery, model::id::ClusterKey},
     engine::ports::JournalError,
-    k8s::{apply::owned_by, deadline::within},
+    k8s::{apply::owned_by, deadline::within, stored_cluster::StoredCluster},
 };
 
 impl Records {

@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
 use super::{
-    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, executed_by, params, record_error, superseded,
+    Records, WriteAccess, executed_by, superseded,
     translate::{read_phase, recovery_of},
-    unavailable,
+    unavailable, update_error,
 };
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
@@ -22,7 +22,7 @@ use crate::{
         failover::recovery::{JobReservation, Recovery},
     },
     engine::ports::JournalError,
-    k8s::deadline::within,
+    k8s::{deadline::within, status::update},
 };
 
 /// Time that the leader waits for a Job to pick up a whole failover, in milliseconds. A pod takes a second or two to
@@ -211,27 +211,18 @@ impl Records {
     /// [`JournalError::Lost`] if the record has another executor or was deleted. [`JournalError::Unavailable`] if it is
     /// unknown whether the lease was renewed.
     pub async fn renew(&self, name: &str, executor: &str) -> Result<(), JournalError> {
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            let mut record = self.record(name).await?;
-            let status = record.status.get_or_insert_default();
+        let change = |record: &MysqlFailover| {
+            let mut status = record.status.clone().unwrap_or_default();
             if status.executor.as_deref() != Some(executor) {
                 return Err(JournalError::Lost(executed_by(name, status.executor.as_deref())));
             }
-            let now = MicroTime(Timestamp::now());
-            let duration_seconds = self.lease_s.unwrap_or_default();
-            status.claim = Some(ClaimStatus { duration_seconds, renew_time: now });
-            let params = params();
-            let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "renew the executor lease", put).await {
-                Ok(written) => {
-                    *self.newest.lock().await = Some(written);
-                    return Ok(());
-                }
-                Err(error) if error.is_conflict() => {}
-                Err(error) => return Err(record_error(name, &error)),
-            }
-        }
-        Err(contended("MysqlFailover", name))
+            let (duration_seconds, renew_time) = (self.lease_s.unwrap_or_default(), MicroTime(Timestamp::now()));
+            status.claim = Some(ClaimStatus { duration_seconds, renew_time });
+            Ok(Some(status))
+        };
+        let updated = update(&self.records, name, self.budget, change).await;
+        *self.newest.lock().await = Some(updated.map_err(|error| update_error("MysqlFailover", name, error))?.object);
+        Ok(())
     }
 
     /// Reads the `MysqlFailover` `name` and returns its state for the Job process with the identity `identity`.

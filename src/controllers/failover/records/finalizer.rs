@@ -16,13 +16,14 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Records, stored::StoredCluster};
+use super::Records;
 use crate::{
     api::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
     engine::recovery_limiter::RecoveryLimiter,
     k8s::{
         cache,
         deadline::{CallError, within},
+        stored_cluster::StoredCluster,
     },
 };
 

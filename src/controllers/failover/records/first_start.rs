@@ -3,10 +3,10 @@
 //! An instance starts read-only, so Baton makes the first primary writable with the same recovery as after a restart.
 //! That recovery needs a record and an epoch like any other, but no client has lost anything.
 
-use super::stored::{StoredCluster, parse_spec};
 use crate::{
     api::{MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::failover::recovery::Recovery,
+    k8s::stored_cluster::{StoredCluster, parse_spec},
 };
 
 /// Checks whether `recovery` is the first start. The epoch cannot show that, because a restored cluster continues from

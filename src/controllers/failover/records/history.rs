@@ -5,17 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::{Api, ResourceExt, api::PostParams};
+use kube::{Api, ResourceExt};
 
 use super::{
     executor::hold,
     translate::{read_phase, recovery_of},
 };
 use crate::{
-    api::mysql_cluster::instances::names::ANNOTATION_HEALED_AT,
     api::{
         ANNOTATION_ACCEPT_LOSS, LABEL_CLUSTER, MysqlFailover,
-        mysql_cluster::FailoverSummary,
+        mysql_cluster::{FailoverSummary, instances::names::ANNOTATION_HEALED_AT},
         mysql_failover::{FORCED, LostRole},
     },
     core::{
@@ -30,8 +29,7 @@ use crate::{
             id::{Epoch, ServerAddr},
         },
     },
-    k8s::deadline::{CallError, call},
-    k8s::restored,
+    k8s::{deadline::CallError, restored, status::write_once},
     telemetry::metrics::phase_name,
 };
 
@@ -262,10 +260,8 @@ pub async fn acknowledge(api: &Api<MysqlFailover>, record: &MysqlFailover) -> Re
         return Ok(false);
     }
     status.acknowledged = true;
-    let record = MysqlFailover { status: Some(status), ..record.clone() };
-    let (name, params) = (record.name_any(), PostParams::default());
-    match call("acknowledge the MysqlFailover", api.replace_status(&name, &params, &record)).await {
-        Ok(_) => Ok(true),
+    match write_once(api, record, status).await {
+        Ok(()) => Ok(true),
         Err(error) if error.is_conflict() || error.is_not_found() => Ok(false),
         Err(error) => Err(error),
     }

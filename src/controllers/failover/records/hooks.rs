@@ -2,16 +2,16 @@
 //! write. Their results are written only after the recovery has finished, so that they cannot cause conflicts for the
 //! recovery's own writes.
 
-use super::{CAS_ATTEMPTS_MAX, Records, contended, params, record_error, translate::recovery_of, unavailable};
+use super::{Records, translate::recovery_of, update_error};
 use crate::{
     api::{
-        MysqlFailover,
+        MysqlFailover, MysqlFailoverStatus,
         mysql_failover::status::{HookOutcome, HookStatus},
     },
     controllers::hooks::job::{event_of, read_event},
     core::failover::{hook::Run, recovery::Recovery},
     engine::ports::JournalError,
-    k8s::{conditions::cut, deadline::within, jobs::Outcome},
+    k8s::{conditions::cut, jobs::Outcome, status::update},
 };
 
 /// Longest message of a hook run in the status, in bytes.
@@ -90,29 +90,17 @@ impl Records {
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn save_hook_runs(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
         let name = &recovery.record;
-        let wanted: Vec<_> = runs.iter().map(status_of).collect();
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            let mut record = self.record(name).await?;
-            let status = record.status.get_or_insert_default();
+        let change = |record: &MysqlFailover| {
+            let status = record.status.clone().unwrap_or_default();
             if status.epoch != i64::try_from(recovery.epoch.0).ok() {
                 return Err(JournalError::Lost(format!(
                     "MysqlFailover {name} was replaced by another with the same name"
                 )));
             }
-            if status.hooks == wanted {
-                return Ok(());
-            }
-            status.hooks.clone_from(&wanted);
-            let params = params();
-            let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "write the hook results to the MysqlFailover", put).await {
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_conflict() => {}
-                Err(error) if error.is_refusal() => return Err(record_error(name, &error)),
-                Err(error) => return Err(unavailable(&error)),
-            }
-        }
-        Err(contended("MysqlFailover", name))
+            Ok(Some(MysqlFailoverStatus { hooks: runs.iter().map(status_of).collect(), ..status }))
+        };
+        let updated = update(&self.records, name, self.budget, change).await;
+        updated.map(drop).map_err(|error| update_error("MysqlFailover", name, error))
     }
 }
 

@@ -8,10 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{
-    Records,
-    stored::{StoredCluster, parse_spec},
-};
+use super::Records;
 use crate::{
     api::{
         MysqlClusterStatus, mysql_cluster as wire,
@@ -25,6 +22,7 @@ use crate::{
         },
     },
     engine::ports::JournalError,
+    k8s::stored_cluster::{StoredCluster, parse_spec},
 };
 
 /// Description of the status write, for error messages.

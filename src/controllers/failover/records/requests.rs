@@ -4,14 +4,15 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-use super::{
-    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, epoch_swap, params, phase_conditions, superseded, unavailable,
-};
+use super::{Records, WriteAccess, epoch_swap, phase_conditions, superseded, update_error};
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::failover::recovery::{Phase, Recovery},
     engine::ports::JournalError,
-    k8s::{conditions, deadline::within},
+    k8s::{
+        conditions,
+        status::{UpdateError, update},
+    },
 };
 
 /// Longest reason of a refusal, in bytes.
@@ -41,24 +42,14 @@ impl Records {
     /// # Errors
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            let get = self.records.get_opt(name);
-            let found =
-                within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
-            let Some(mut record) = found.filter(|found| found.status.as_ref().is_none_or(|old| old.phase.is_none()))
-            else {
-                return Ok(());
-            };
-            record.status = Some(refused(&record, reason));
-            let params = params();
-            let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "mark the MysqlFailover as refused", put).await {
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_conflict() => {}
-                Err(error) => return Err(unavailable(&error)),
-            }
+        let change = |record: &MysqlFailover| {
+            let has_started = record.status.as_ref().is_some_and(|status| status.phase.is_some());
+            Ok((!has_started).then(|| refused(record, reason)))
+        };
+        match update(&self.records, name, self.budget, change).await {
+            Err(UpdateError::Read(error) | UpdateError::Write(error)) if error.is_not_found() => Ok(()),
+            updated => updated.map(drop).map_err(|error| update_error("MysqlFailover", name, error)),
         }
-        Err(contended("MysqlFailover", name))
     }
 }
 

@@ -1,0 +1,89 @@
+//! Statements that start, observe and stop the server of an instance.
+
+use crate::dialect::{identifier, quote};
+
+/// Selects `read_only`, `offline_mode`, and whether the server replicates, has a channel and has a connected replica.
+pub const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
+    EXISTS (SELECT 1 FROM performance_schema.replication_connection_status c \
+    JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
+    WHERE c.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON'), \
+    EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration \
+    WHERE CHANNEL_NAME <> 'baton_source_test'), \
+    EXISTS (SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
+    WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME IN ('slave_uuid', 'replica_uuid'))";
+
+/// Selects whether the server is a writable primary, and its GTIDs.
+pub const GTID_STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uuid, @@global.gtid_executed";
+
+/// Selects whether commits wait for more semi-sync replicas than are connected.
+pub const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VARIABLE_VALUE > 0, \
+    VARIABLE_VALUE < @@global.rpl_semi_sync_source_wait_for_replica_count)) = 2 FROM performance_schema.global_status \
+    WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_source_clients')";
+
+/// Selects whether an account statement holds the lock that every login needs.
+pub const LOGINS_WAIT: &str = "SELECT COUNT(*) > 0 FROM performance_schema.metadata_locks \
+    WHERE OBJECT_TYPE = 'ACL CACHE' AND LOCK_TYPE = 'EXCLUSIVE' AND LOCK_STATUS = 'GRANTED'";
+
+/// Removes the plugins that the option file loads from those that a donor had installed. If the donor had the semi-sync
+/// plugins under their old names, neither those nor the new ones load until the next start.
+pub const UNINSTALL_PLUGINS: &str = "DELETE FROM mysql.plugin WHERE name IN ('clone', 'rpl_semi_sync_master', \
+    'rpl_semi_sync_slave', 'rpl_semi_sync_source', 'rpl_semi_sync_replica');\n";
+
+/// Selects those of Baton's plugins that are active.
+pub const ACTIVE_PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_STATUS = 'ACTIVE' \
+    AND PLUGIN_NAME IN ('clone', 'rpl_semi_sync_source', 'rpl_semi_sync_replica')";
+
+/// Selects the sessions of all clients but this one, including replicas.
+pub const CLIENTS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads WHERE TYPE = 'FOREGROUND' \
+    AND CONNECTION_TYPE IS NOT NULL AND PROCESSLIST_ID <> CONNECTION_ID()";
+/// Disconnects the clients that are not administrators, without confirming their commits (M3).
+pub const GO_OFFLINE: &str = "SET GLOBAL offline_mode = ON";
+/// Blocks all writes. It succeeds only when no commit waits for an ACK (M4).
+pub const BLOCK_WRITES: &str = "SET GLOBAL super_read_only = ON";
+/// Lets the server commit without semi-sync ACKs.
+pub const STOP_AWAITING_ACKS: &str = "SET GLOBAL rpl_semi_sync_source_enabled = OFF";
+
+/// The first line of an `--init-file`. It overrides the user's options, and turns the binary log off.
+pub const INIT_SESSION: &str = "SET SESSION sql_log_bin = 0, autocommit = 1, transaction_read_only = 0;\n";
+/// Keeps the session's changes out of the binary log.
+pub const UNLOGGED_SESSION: &str = "SET SESSION sql_log_bin = 0";
+/// Removes all replication channels.
+pub const RESET_CHANNELS: &str = "RESET REPLICA ALL";
+/// Loads the server's certificate files again.
+pub const RELOAD_TLS: &str = "ALTER INSTANCE RELOAD TLS";
+/// Reopens the slow log. Without `LOCAL`, it would be an errant transaction.
+pub const REOPEN_SLOW_LOG: &str = "FLUSH LOCAL SLOW LOGS";
+/// Reopens the general log.
+pub const REOPEN_GENERAL_LOG: &str = "FLUSH LOCAL GENERAL LOGS";
+/// Precedes the output of `mysql_tzinfo_to_sql`.
+pub const BEGIN_TIME_ZONES: &str = "USE mysql";
+/// Follows that output.
+pub const END_TIME_ZONES: &str = "COMMIT";
+/// Selects the server's UUID.
+pub const UUID: &str = "SELECT @@server_uuid";
+
+/// Builds the statement that ends a session.
+pub fn kill(id: &str) -> String {
+    format!("KILL {id}")
+}
+
+/// Builds the statement that creates a database unless it exists.
+pub fn create_database(name: &str) -> String {
+    format!("CREATE DATABASE IF NOT EXISTS {}", identifier(name))
+}
+
+/// Builds the query that waits until the server has executed `gtids`. It returns 0, or 1 after the timeout.
+pub fn wait_for(gtids: &str, timeout_s: u64) -> String {
+    format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({}, {timeout_s})", quote(gtids))
+}
+
+/// Builds the statement that deletes the binary logs before `first_kept`.
+pub fn purge_to(first_kept: &str) -> String {
+    format!("PURGE BINARY LOGS TO {}", quote(first_kept))
+}
+
+/// Builds the statement that adds `gtids` to `gtid_purged`, except those that the server has executed or is committing.
+pub fn mark_purged(gtids: &str) -> String {
+    let used = "CONCAT_WS(',', @@global.gtid_executed, REGEXP_REPLACE(@@global.gtid_owned, '#[0-9]+', ''))";
+    format!("SET GLOBAL gtid_purged = CONCAT('+', GTID_SUBTRACT({}, {used}))", quote(gtids))
+}

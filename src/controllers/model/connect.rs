@@ -1,0 +1,155 @@
+//! The settings with which Baton connects to the servers of a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use secrecy::{ExposeSecret, SecretString};
+
+use crate::{
+    api::mysql_cluster as wire,
+    core::{
+        instances::protocol::{CloneRequest, Password},
+        model::{id::ServerAddr, network::Network},
+        report::redact::{redact, unlike_user},
+    },
+    mysql::options::{self, Networks, Options, Queries, Tls, TlsMode},
+};
+
+/// Timeout for connecting to a MySQL server, in milliseconds.
+const CONNECT_MS: u64 = 1000;
+
+/// A MySQL account.
+#[derive(Debug, Clone)]
+pub struct Account {
+    /// User name.
+    pub user: String,
+    /// Password. Redacted in `Debug` output.
+    pub password: SecretString,
+}
+
+/// PEM-encoded certificates or private key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Pem(pub Vec<u8>);
+
+impl std::fmt::Debug for Pem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Pem({} bytes)", self.0.len())
+    }
+}
+
+/// Connection settings for the servers of a cluster.
+#[derive(Debug, Clone)]
+pub struct Connect {
+    /// The account with which Baton logs in.
+    pub account: Account,
+    /// The account from before the Secret changed. Tried once if a server rejects the current account.
+    pub account_before: Option<Account>,
+    /// Replication account to configure on replicas. With `None`, replicas keep their current account.
+    pub replication: Option<Account>,
+    /// TLS mode.
+    pub tls_mode: wire::TlsMode,
+    /// CA certificates.
+    pub ca: Option<Pem>,
+    /// Client certificate and private key.
+    pub client: Option<(Pem, Pem)>,
+    /// Host names for certificate verification, for servers that are addressed by IP.
+    pub tls_names: BTreeMap<ServerAddr, String>,
+    /// `discovery.networks`.
+    pub networks: Vec<Network>,
+    /// The hosts in `spec.servers`, in lower case, which may resolve to addresses outside `networks`. Empty if
+    /// `networks` is empty.
+    pub exempt_hosts: BTreeSet<String>,
+    /// User-defined SQL queries from `spec.queries`.
+    pub queries: wire::Queries,
+    /// `promotion.lagQuery`.
+    pub lag_query: Option<String>,
+    /// Whether a server's replicas are also read from `SHOW REPLICAS`.
+    pub read_replica_hosts: bool,
+    /// Whether Baton manages semi-sync. If so, every probe of the primary also reads its semi-sync settings.
+    pub keeps_semi_sync: bool,
+    /// Heartbeat period for replication channels that have none of their own, in milliseconds.
+    pub heartbeat_ms: u64,
+    /// Factor by which the background checks of a healthy server run less often.
+    pub check_factor: Option<u32>,
+}
+
+impl Connect {
+    /// Returns the address and the login with which another pod connects to `server`.
+    pub(crate) fn login(&self, server: &ServerAddr) -> CloneRequest {
+        let verifies = matches!(self.tls_mode, wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity);
+        let (user, password) =
+            (self.account.user.as_str(), secrecy::ExposeSecret::expose_secret(&self.account.password));
+        CloneRequest {
+            donor: server.to_string(),
+            user: user.to_owned(),
+            password: Password(password.to_owned()),
+            require_tls: verifies || self.tls_mode == wire::TlsMode::Required,
+            ca: self.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
+            tls_name: self.tls_names.get(server).cloned(),
+            inherited: None,
+        }
+    }
+
+    /// Returns `text` with the passwords of these accounts redacted.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);
+        redact(
+            text,
+            accounts.map(|account| (account.user.as_str(), account.password.expose_secret())).filter_map(unlike_user),
+        )
+    }
+}
+
+/// Converts the connection settings of the spec into MySQL session options.
+pub(crate) fn session_options(connect: &Connect) -> Options {
+    Options {
+        operator: account(&connect.account),
+        operator_before: connect.account_before.as_ref().map(account),
+        replication: connect.replication.as_ref().map(account),
+        tls: Tls::new(
+            tls_mode(connect.tls_mode),
+            connect.ca.as_ref().map(pem),
+            connect.client.as_ref().map(|(certificate, key)| (pem(certificate), pem(key))),
+            connect.tls_names.clone(),
+        ),
+        networks: Networks { allowed: connect.networks.clone(), exempt_hosts: connect.exempt_hosts.clone() },
+        queries: queries(connect),
+        read_replica_hosts: connect.read_replica_hosts,
+        keeps_semi_sync: connect.keeps_semi_sync,
+        heartbeat_ms: connect.heartbeat_ms,
+        connect_ms: CONNECT_MS,
+        check_factor: connect.check_factor,
+    }
+}
+
+fn account(source: &Account) -> options::Account {
+    options::Account { user: source.user.clone(), password: source.password.clone() }
+}
+
+fn pem(source: &Pem) -> options::Pem {
+    options::Pem(source.0.clone())
+}
+
+fn tls_mode(mode: wire::TlsMode) -> TlsMode {
+    match mode {
+        wire::TlsMode::Disabled => TlsMode::Disabled,
+        wire::TlsMode::Preferred => TlsMode::Preferred,
+        wire::TlsMode::Required => TlsMode::Required,
+        wire::TlsMode::VerifyCA => TlsMode::VerifyCa,
+        wire::TlsMode::VerifyIdentity => TlsMode::VerifyIdentity,
+    }
+}
+
+fn queries(connect: &Connect) -> Queries {
+    let queries = connect.queries.clone();
+    Queries {
+        cluster_name: queries.cluster_name,
+        domain: queries.domain,
+        promotion_rule: queries.promotion_rule,
+        zone: queries.zone,
+        region: queries.region,
+        environment: queries.environment,
+        server_alias: queries.server_alias,
+        semi_sync_priority: queries.semi_sync_priority,
+        lag: connect.lag_query.clone(),
+    }
+}

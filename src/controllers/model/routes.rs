@@ -1,0 +1,159 @@
+//! The routes that a cluster's spec requests: Services, a DNS name, proxies and Consul keys.
+
+use crate::api::{
+    MysqlClusterSpec,
+    mysql_cluster::{Consul, HaProxy, ProxySql},
+};
+
+/// Role of the servers to which a Service points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServiceRole {
+    /// The writable primary.
+    Primary,
+    /// The replicas that receive read traffic.
+    Replica,
+}
+
+/// A Service that a cluster's spec requests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceConfig {
+    /// Name of the Service.
+    pub service: String,
+    /// Port of the Service.
+    pub port: u16,
+    /// Role of the servers behind the Service.
+    pub part: ServiceRole,
+}
+
+/// A DNS name that points to the primary.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DnsRoute {
+    /// Name server as host:port.
+    pub server: String,
+    /// DNS zone to update.
+    pub zone: String,
+    /// DNS name to update.
+    pub name: String,
+    /// TTL of the record, in seconds.
+    pub ttl_s: u32,
+    /// Secret with the TSIG key.
+    pub secret: Option<String>,
+}
+
+/// An HAProxy server entry that points to the primary.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HaProxyRoute {
+    /// Name of the proxy in `spec.routing.proxies`.
+    pub name: String,
+    /// Address of the HAProxy Runtime API, as host:port.
+    pub address: String,
+    /// Server entry to update, as `backend/server`.
+    pub server: String,
+}
+
+/// ProxySQL hostgroups that point to the cluster's servers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProxySqlRoute {
+    /// Name of the proxy in `spec.routing.proxies`.
+    pub name: String,
+    /// Address of the ProxySQL admin interface, as host:port.
+    pub address: String,
+    /// Secret with the ProxySQL admin account.
+    pub secret: String,
+    /// The hostgroup of the primary.
+    pub writer: u32,
+    /// The hostgroup of the replicas that receive read traffic.
+    pub reader: Option<u32>,
+}
+
+/// Consul keys that hold the primary's address, in one datacenter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsulRoute {
+    /// URL of the Consul HTTP API.
+    pub url: String,
+    /// Main key. The keys for the host name, port and IP addresses are below it.
+    pub key: String,
+    /// Consul datacenter. `None` uses the agent's own.
+    pub datacenter: Option<String>,
+    /// Secret with a token and certificates.
+    pub secret: Option<String>,
+}
+
+/// All routes that a cluster's spec requests, except the primary Service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ExternalRoutes {
+    /// DNS name of the primary.
+    pub dns: Option<DnsRoute>,
+    /// HAProxy server entries for the primary.
+    pub proxies: Vec<HaProxyRoute>,
+    /// ProxySQL hostgroups.
+    pub hostgroups: Vec<ProxySqlRoute>,
+    /// Consul keys, with one entry per datacenter.
+    pub keys: Vec<ConsulRoute>,
+    /// The Service that points to the replicas.
+    pub readers: Option<ServiceConfig>,
+    /// The name and the options of each Service.
+    #[doc(hidden)]
+    pub options: Vec<(String, crate::api::mysql_cluster::routing::ServiceOptions)>,
+}
+
+impl ExternalRoutes {
+    /// Returns a short description of each route that points to the primary, for messages.
+    #[must_use]
+    pub fn writers(&self) -> Vec<String> {
+        let names = self.dns.iter().map(|dns| format!("DNS name {}", dns.name));
+        let proxies = self.proxies.iter().map(|proxy| &proxy.name);
+        let proxies =
+            proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("proxy {name}"));
+        let keys = self.keys.iter().map(|config| match &config.datacenter {
+            Some(datacenter) => format!("Consul key {} in datacenter {datacenter}", config.key),
+            None => format!("Consul key {}", config.key),
+        });
+        names.chain(proxies).chain(keys).collect()
+    }
+}
+
+/// Returns all routes other than the primary Service: DNS name, proxies, Consul keys and the replica Service. `cluster`
+/// is the name of the object, which is used in default names.
+pub(crate) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> ExternalRoutes {
+    let routing = spec.routing.clone().unwrap_or_default();
+    let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
+    let dns = routing.dns.zip(name).map(|(zone, name)| DnsRoute {
+        server: zone.server,
+        zone: zone.zone,
+        name,
+        ttl_s: u32::try_from(zone.ttl.as_ms().div_ceil(1000)).unwrap_or(u32::MAX),
+        secret: zone.tsig_secret_name,
+    });
+    let proxies = routing.proxies.iter().filter_map(|proxy| {
+        let HaProxy { address, server } = proxy.haproxy.clone()?;
+        let server = server.unwrap_or_else(|| format!("{cluster}/primary"));
+        Some(HaProxyRoute { name: proxy.name.clone(), address, server })
+    });
+    let hostgroups = routing.proxies.iter().filter_map(|proxy| {
+        let ProxySql { address, secret_name: secret, writer_hostgroup: writer, reader_hostgroup: reader } =
+            proxy.proxysql.clone()?;
+        Some(ProxySqlRoute { name: proxy.name.clone(), address, secret, writer, reader })
+    });
+    let services = [
+        (routing.primary_service, routing.primary_service_options),
+        (routing.replica_service.clone(), routing.replica_service_options),
+    ];
+    let options =
+        services.into_iter().filter_map(|(name, options)| Some((name?, options.unwrap_or_default()))).collect();
+    let readers =
+        routing.replica_service.map(|service| ServiceConfig { service, port: spec.port, part: ServiceRole::Replica });
+    let keys = routing.consul.iter().flat_map(|consul| keys(cluster, consul)).collect();
+    ExternalRoutes { dns, proxies: proxies.collect(), hostgroups: hostgroups.collect(), keys, readers, options }
+}
+
+fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulRoute> {
+    let route = ConsulRoute {
+        url: consul.url.trim_end_matches('/').to_owned(),
+        key: consul.key.clone().unwrap_or_else(|| format!("mysql/master/{cluster}")),
+        datacenter: None,
+        secret: consul.secret_name.clone(),
+    };
+    let of = |name: &String| ConsulRoute { datacenter: Some(name.clone()), ..route.clone() };
+    if consul.datacenters.is_empty() { vec![route] } else { consul.datacenters.iter().map(of).collect() }
+}

@@ -1,0 +1,100 @@
+//! Detects that the volume may have lost unflushed writes, as after a power loss.
+//!
+//! A replica sends its semi-sync ACK before it flushes its relay log. After a power loss it may lack confirmed commits, and
+//! a failover must not rely on it. The manager shows that in `sync_relay_log`, until the operator has seen the server
+//! catch up.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::Path,
+};
+
+use super::{
+    accounts,
+    files::{self, Volume},
+    manager::Manager,
+};
+use crate::{
+    core::instances::settings::{Config, RELAY_LOG_IN_DOUBT},
+    mysql::{dialect::instance::variables, local::SqlError},
+};
+
+/// A file in the pod's shared memory, which outlives a container but not the pod's sandbox.
+const WITNESS: &str = "/dev/shm/baton-witness";
+const VARIABLE: &str = "sync_relay_log";
+
+/// Marks the volume as being written. Returns whether the relay log is in doubt.
+pub(super) fn begin(volume: Volume<'_>) -> io::Result<bool> {
+    begin_with(volume, Path::new(WITNESS))
+}
+
+/// The volume and the witness get the same token. If the witness still has it later, the node has kept running and the
+/// volume has stayed mounted.
+fn begin_with(volume: Volume<'_>, witness: &Path) -> io::Result<bool> {
+    let (marker, doubt) = (volume.unflushed_marker(), volume.doubt_marker());
+    let token = fs::read_to_string(&marker);
+    let survived = token.as_ref().is_ok_and(|token| fs::read_to_string(witness).is_ok_and(|it| it == *token));
+    if survived {
+        return Ok(doubt.exists());
+    }
+    if marker.exists() {
+        files::rename(&marker, &doubt)?;
+    }
+    let token = accounts::password()?.0;
+    files::write(&marker, &token)?;
+    files::sync(&marker).and_then(|()| files::sync(volume.0))?;
+    // Without a witness, every restart of the container counts as a power loss.
+    drop(fs::write(witness, token));
+    Ok(doubt.exists())
+}
+
+/// Flushes the volume and removes the mark. No server may be running.
+pub(super) fn end(volume: Volume<'_>) -> io::Result<()> {
+    rustix::fs::syncfs(File::open(volume.0)?)?;
+    files::remove(&volume.unflushed_marker()).and_then(|()| files::sync(volume.0))
+}
+
+/// Returns the options with which a server starts.
+pub(super) fn options(live: &Config, in_doubt: bool) -> Config {
+    let mut options = live.clone();
+    if in_doubt {
+        options.remove(&format!("loose_{VARIABLE}"));
+        options.insert(VARIABLE.to_owned(), RELAY_LOG_IN_DOUBT.to_string());
+    }
+    options
+}
+
+/// Ends the doubt.
+pub(super) async fn clear(manager: &Manager) -> Result<(), SqlError> {
+    let marker = manager.settings.volume().doubt_marker();
+    files::blocking(move || files::remove(&marker)).await.map_err(|error| SqlError::other(error.to_string()))?;
+    let given = manager.effective_config().get(VARIABLE).and_then(|value| value.parse::<u32>().ok());
+    let value = given.map_or_else(|| "DEFAULT".to_owned(), |value| value.to_string());
+    manager.query(&variables::set(VARIABLE, &value)).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::folder::Folder;
+
+    #[test]
+    fn only_an_unflushed_end_in_another_sandbox_causes_doubt_and_the_doubt_lasts() {
+        let folder = Folder::new().unwrap();
+        let (volume, witness) = (Volume(folder.path()), folder.path().join("witness"));
+        let begin = |same_sandbox: bool| {
+            if !same_sandbox {
+                files::remove(&witness).unwrap();
+            }
+            begin_with(volume, &witness).unwrap()
+        };
+        assert!(!begin(false), "a new volume");
+        assert!(!begin(true), "a killed container");
+        end(volume).unwrap();
+        assert!(!begin(false), "a deleted pod");
+        assert!(begin(false), "a power loss");
+        end(volume).unwrap();
+        assert!(begin(false), "a restart before the server has caught up");
+    }
+}

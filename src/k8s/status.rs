@@ -1,0 +1,217 @@
+//! Writes the status subresource of Baton's resources. Every write is a compare-and-swap on the resource version.
+
+use std::{convert::Infallible, fmt::Debug, time::Duration};
+
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams, PostParams},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{
+    cache::{Lean, Trimmed},
+    deadline::{CALL, CAS_ATTEMPTS_MAX, CallError, call, within},
+    stored_cluster::StoredCluster,
+};
+use crate::api::{
+    FIELD_MANAGER, MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupStatus, MysqlClusterStatus,
+    MysqlFailover, MysqlFailoverStatus, MysqlFleet, MysqlFleetStatus, MysqlOperation, MysqlOperationStatus,
+    MysqlSwitchover, MysqlSwitchoverStatus,
+};
+
+/// An object whose status Baton replaces as a whole.
+pub(crate) trait HasStatus: Resource + Clone + Debug + Serialize + DeserializeOwned {
+    type Status: PartialEq;
+    /// The two requests, as they complete the error message "failed to ...".
+    const READ: &'static str;
+    const WRITE: &'static str;
+
+    fn stored_status(&self) -> Option<&Self::Status>;
+    fn set_status(&mut self, status: Self::Status);
+}
+
+macro_rules! has_status {
+    ($object:ty, $status:ty, $kind:literal) => {
+        impl HasStatus for $object {
+            type Status = $status;
+            const READ: &'static str = concat!("read the ", $kind);
+            const WRITE: &'static str = concat!("write the status of the ", $kind);
+
+            fn stored_status(&self) -> Option<&$status> {
+                self.status.as_ref()
+            }
+
+            fn set_status(&mut self, status: $status) {
+                self.status = Some(status);
+            }
+        }
+    };
+}
+
+has_status!(MysqlBackup, MysqlBackupStatus, "MysqlBackup");
+has_status!(MysqlBackupSchedule, MysqlBackupScheduleStatus, "MysqlBackupSchedule");
+has_status!(MysqlFailover, MysqlFailoverStatus, "MysqlFailover");
+has_status!(MysqlOperation, MysqlOperationStatus, "MysqlOperation");
+has_status!(MysqlSwitchover, MysqlSwitchoverStatus, "MysqlSwitchover");
+has_status!(StoredCluster, MysqlClusterStatus, "MysqlCluster");
+
+impl HasStatus for Trimmed<MysqlFleet> {
+    type Status = MysqlFleetStatus;
+    const READ: &'static str = "read the MysqlFleet";
+    const WRITE: &'static str = "write the status of the MysqlFleet";
+
+    fn stored_status(&self) -> Option<&MysqlFleetStatus> {
+        self.0.status.as_ref()
+    }
+
+    fn set_status(&mut self, status: MysqlFleetStatus) {
+        self.0.status = Some(status);
+        // Trimming can add an annotation and a finalizer whose names are invalid.
+        (self.0.metadata.annotations, self.0.metadata.finalizers) = (None, None);
+    }
+}
+
+/// The result of [`update`].
+pub(crate) struct Updated<K> {
+    /// The object as the API server last returned it.
+    pub(crate) object: K,
+    /// False if the stored status was already the wanted one.
+    pub(crate) written: bool,
+}
+
+/// A failure of [`update`].
+#[derive(Debug)]
+pub(crate) enum UpdateError<E> {
+    /// The caller's function found that the stored object must not be changed.
+    Declined(E),
+    /// The object does not exist, or could not be read.
+    Read(CallError),
+    /// The write failed, and may or may not have taken effect. A conflict means that all attempts are used up.
+    Write(CallError),
+}
+
+impl From<UpdateError<Infallible>> for CallError {
+    fn from(error: UpdateError<Infallible>) -> Self {
+        match error {
+            UpdateError::Declined(never) => match never {},
+            UpdateError::Read(error) | UpdateError::Write(error) => error,
+        }
+    }
+}
+
+/// Reads an object, and writes the status that `change` computes from it. After a conflict, it does both again. It writes
+/// nothing if `change` returns `None` or the stored status. `budget` limits each request.
+pub(crate) async fn update<K: HasStatus, E>(
+    api: &Api<K>,
+    name: &str,
+    budget: Duration,
+    change: impl Fn(&K) -> Result<Option<K::Status>, E>,
+) -> Result<Updated<K>, UpdateError<E>> {
+    let object = within(budget, K::READ, api.get(name)).await.map_err(UpdateError::Read)?;
+    Box::pin(update_from(api, object, budget, change)).await
+}
+
+/// Does the same as [`update`] for an object that the caller has just read.
+pub(crate) async fn update_from<K: HasStatus, E>(
+    api: &Api<K>,
+    mut object: K,
+    budget: Duration,
+    change: impl Fn(&K) -> Result<Option<K::Status>, E>,
+) -> Result<Updated<K>, UpdateError<E>> {
+    let (name, mut attempt) = (object.name_any(), 1);
+    loop {
+        let wanted = change(&object).map_err(UpdateError::Declined)?;
+        let Some(status) = wanted.filter(|status| object.stored_status() != Some(status)) else {
+            return Ok(Updated { object, written: false });
+        };
+        object.set_status(status);
+        match replace(api, &object, budget, K::WRITE).await {
+            Ok(object) => return Ok(Updated { object, written: true }),
+            Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => attempt += 1,
+            Err(error) => return Err(UpdateError::Write(error)),
+        }
+        object = within(budget, K::READ, api.get(&name)).await.map_err(UpdateError::Read)?;
+    }
+}
+
+/// Writes a status that was computed from a cached object, unless the object has it already. It does not retry after a
+/// conflict, because the caller must decide again from the newer object.
+pub(crate) async fn write_once<K: HasStatus>(api: &Api<K>, object: &K, status: K::Status) -> Result<(), CallError> {
+    if object.stored_status() == Some(&status) {
+        return Ok(());
+    }
+    let mut object = object.clone();
+    object.set_status(status);
+    replace(api, &object, CALL, K::WRITE).await.map(drop)
+}
+
+/// Writes the status of `object` with one request. Only the epoch and the record of a recovery need this directly, because
+/// their writers must find out whether a failed write took effect.
+pub(crate) async fn replace<K: HasStatus>(
+    api: &Api<K>,
+    object: &K,
+    budget: Duration,
+    what: &'static str,
+) -> Result<K, CallError> {
+    let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+    Box::pin(within(budget, what, api.replace_status(&object.name_any(), &params, object))).await
+}
+
+/// Merges `fields` into the status of `object`. Returns the new object, or `None` if no field differs.
+pub(crate) async fn merge<K>(api: &Api<Lean<K>>, object: &K, fields: Value) -> Result<Option<K>, CallError>
+where
+    K: Resource + Clone + Debug + Serialize + DeserializeOwned,
+{
+    let stored = json!(object);
+    if fields.as_object().into_iter().flatten().all(|(field, value)| stored["status"][field] == *value) {
+        return Ok(None);
+    }
+    let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": object.resource_version() }, "status": fields }));
+    let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+    Ok(Some(call("write the status", api.patch_status(&object.name_any(), &params, &patch)).await?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+    use crate::testing::api_server::ApiServer;
+
+    fn put(server: &ApiServer, team: u32) {
+        let metadata = json!({ "name": "daily", "namespace": "prod", "labels": { "team": team.to_string() } });
+        let types = ("mysql.baton.dev/v1alpha1", "MysqlBackup");
+        let backup =
+            json!({ "apiVersion": types.0, "kind": types.1, "metadata": metadata, "spec": { "clusterName": "shop" } });
+        server.put("mysqlbackups", &backup);
+    }
+
+    /// Copies a label to the status, while another writer changes that label during the first `conflicts` attempts.
+    async fn copy_label(server: &ApiServer, conflicts: u32) -> Result<(String, bool), CallError> {
+        let (api, attempts) = (Api::<MysqlBackup>::namespaced(server.client(), "prod"), AtomicU32::new(0));
+        let change = |backup: &MysqlBackup| {
+            let attempt = attempts.fetch_add(1, Ordering::Relaxed) + 1;
+            if attempt <= conflicts {
+                put(server, attempt);
+            }
+            Ok::<_, Infallible>(Some(MysqlBackupStatus {
+                message: backup.labels()["team"].clone(),
+                ..Default::default()
+            }))
+        };
+        let Updated { object, written } = update(&api, "daily", CALL, change).await?;
+        Ok((object.status.unwrap().message, written))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn status_is_computed_again_after_a_conflict_and_is_not_written_twice() {
+        let server = ApiServer::new();
+        assert!(copy_label(&server, 0).await.unwrap_err().is_not_found());
+        put(&server, 0);
+        assert!(copy_label(&server, CAS_ATTEMPTS_MAX).await.unwrap_err().is_conflict());
+        assert_eq!(copy_label(&server, 2).await.unwrap(), ("2".to_owned(), true));
+        let writes = server.writes().len();
+        assert_eq!((copy_label(&server, 0).await.unwrap(), server.writes().len()), (("2".to_owned(), false), writes));
+    }
+}
