@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 . dev/test/stages.sh
 
 gate=(build sources oldest offline servers e2e smoke)
-all=("${gate[@]}" instances nodes matrix newest packages release install upgrade)
+all=("${gate[@]}" instances nodes matrix newest packages release static install upgrade upgrade_instances)
 # The benchmarks run only when they are named.
 known=("${all[@]}" benchmark benchmark_backups benchmark_nodes)
 
@@ -49,7 +49,7 @@ trap clean_up EXIT
 record() {
   local result=passed
   [ "$2" = 0 ] || result=FAILED failed=1
-  results+=("$(printf '%-9s %-6s %5d s%s' "$1" "$result" "$3" "${4:+, $4}")")
+  results+=("$(printf '%-17s %-6s %5d s%s' "$1" "$result" "$3" "${4:+, $4}")")
 }
 
 run_stage() {
@@ -101,7 +101,7 @@ finish_background oldest sources
 say "== summary"
 printf '%s\n' "${results[@]}" >&2
 for stage in "${all[@]}"; do
-  [[ " ${results[*]} " == *" $stage "* ]] || say "$(printf '%-9s skipped' "$stage")"
+  [[ " ${results[*]} " == *" $stage "* ]] || say "$(printf '%-17s skipped' "$stage")"
 done
-say "$(printf '%-16s %5d s' total "$SECONDS")"
+say "$(printf '%-24s %5d s' total "$SECONDS")"
 exit "$failed"

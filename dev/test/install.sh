@@ -25,8 +25,9 @@ install_from_packages() {
   mkdir "$folder/source"
   for package in "$CARGO_TARGET_DIR"/package/*.crate; do tar -xf "$package" -C "$folder/source"; done
   cd "$folder"
-  for name in api core engine mysql; do
-    patches+=(--config "patch.crates-io.baton-$name.path='$(echo "$folder/source/baton-$name"-*)'")
+  for package in "$BATON_ROOT"/crates/*; do
+    name=${package##*/}
+    patches+=(--config "patch.crates-io.$name.path='$(echo "$folder/source/$name"-[0-9]*)'")
   done
   cargo install --debug --locked --root package "${patches[@]}" --path source/baton-[0-9]*
   rm -r source

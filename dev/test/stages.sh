@@ -51,9 +51,10 @@ workers_with() {
 }
 
 # operator_for_instances VALUES IMAGE...: loads the MySQL images, and installs the operator that all tests of tests/instances share.
+# The variable operator_chart can name another chart.
 operator_for_instances() {
   dev/images/load.sh "${@:2}"
-  dev/helm upgrade --install baton charts/baton --namespace baton-system --create-namespace \
+  dev/helm upgrade --install baton "${operator_chart:-charts/baton}" --namespace baton-system --create-namespace \
     --set image.tag=dev,instances.enabled=true,backups.enabled=true,users.enabled=true --set "$1" --wait --timeout 300s >/dev/null
 }
 
@@ -199,6 +200,15 @@ stage_release() {
   dev/release-check.sh
 }
 
+# The statically linked release build, which the Dockerfile packages, must create, back up and restore a cluster.
+stage_static() {
+  local programs
+  programs="$(dev/build-static.sh --bin baton)"
+  node_with static 1.34 "$programs/baton"
+  operator_for_instances "$busy_node" mysql-8.4
+  nextest 'binary(=instances) & test(/^backups::bucket_alone_restores/)'
+}
+
 # Each way to install must fail over a real cluster.
 stage_install() {
   local folder way
@@ -212,10 +222,21 @@ stage_install() {
   rm -r "$folder"
 }
 
+# A Helm upgrade from the first release, which had only existing servers.
 stage_upgrade() {
   local released
-  released="$(dev/released/build.sh)"
+  released="$(dev/released/build.sh 6b150e1)"
   node_with upgrade 1.34
   BATON_BINARY="$released/baton" BATON_IMAGE_TAG=released dev/images/load.sh baton
   BATON_RELEASED_CHART="$released/chart" nextest 'binary(=e2e) & test(/^released::/)' --run-ignored all
+}
+
+# A Helm upgrade from the first release with instances and backups.
+stage_upgrade_instances() {
+  local released
+  released="$(dev/released/build.sh 0b8b100)"
+  node_with upgrade 1.34
+  BATON_BINARY="$released/baton" BATON_IMAGE_TAG=released dev/images/load.sh baton
+  operator_chart="$released/chart" operator_for_instances "$busy_node,image.tag=released" mysql-8.4
+  nextest 'binary(=instances) & test(/^released::/)' --run-ignored all --no-capture
 }

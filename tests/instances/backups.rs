@@ -36,6 +36,12 @@ pub fn repository(cluster: &Cluster, storage: &Storage, secret_key: &str) -> Val
     json!({ "s3": s3, "encryption": { "secretName": "backup-key" } })
 }
 
+/// Checks whether a cluster can be restored to any time since its first backup.
+pub fn is_protected(cluster: &Value) -> bool {
+    let ranges = items(&cluster["status"]["backup"]["recoverable"]);
+    holds(cluster, "BackedUp") && holds(cluster, "Archiving") && ranges.len() == 1 && ranges[0]["until"].is_null()
+}
+
 /// Waits until the `DROP` of a table is archived, and returns its GTID.
 pub fn find_drop(cluster: &Cluster, name: &str) -> String {
     let found = until("the archived DROP", || plugin(cluster, &["find-drop", "shop", name]));
@@ -64,10 +70,6 @@ fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
     });
     cluster.kubectl(&["delete", "pods", "--selector=mysql.baton.dev/component=backup", "--wait=false"]);
     run("kubectl", &["--namespace", OPERATOR_NAMESPACE, "delete", "pods", "--all", "--wait=false"], "");
-    let is_protected = |it: &Value| {
-        let ranges = items(&it["status"]["backup"]["recoverable"]);
-        holds(it, "BackedUp") && holds(it, "Archiving") && ranges.len() == 1 && ranges[0]["until"].is_null()
-    };
     cluster.wait("an open range", is_protected);
     schedules_a_restore_test(&cluster);
 
