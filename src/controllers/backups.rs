@@ -1,7 +1,8 @@
 //! The backup controller, which runs the archivers, the schedules and the backup Jobs while this process is the leader.
 //!
-//! Each cluster has one controller, because its backups run one at a time and its archiver needs the current primary. The
-//! controller never connects to the repository. It sends the pods their assignment, and writes their reports to the status.
+//! Each cluster has one controller, because its backups run one at a time and its archiver needs the current primary.
+//! The controller never connects to the repository. It sends the archiver and the backup pods an assignment, which
+//! names the repository and the servers to read from. It writes their reports to the status.
 //!
 //! ```text
 //! assignment -> archiver -> schedules -> backups -> status

@@ -1,7 +1,8 @@
 //! The instance controller, which runs the MySQL servers of `spec.instances` while this process is the leader.
 //!
-//! It owns pods, claims and Secrets. It never chooses a primary or changes replication: the engine does that for every
-//! instance that `status.instances` lists as a member, and a rolling update asks for a `MysqlSwitchover`.
+//! It owns pods, PersistentVolumeClaims and Secrets. It never chooses a primary or changes replication. The failover
+//! engine does that for every instance that `status.instances` lists as a member. A rolling update changes the primary
+//! by creating a `MysqlSwitchover`.
 //!
 //! ```text
 //! observe -> state -> plan (in the core) -> status -> steps -> role labels, repairs, accounts, binary logs

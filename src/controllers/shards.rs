@@ -1,4 +1,4 @@
-//! The shards that this operator replica monitors, and the replicas that monitor the others.
+//! Tracks which shards this operator replica monitors, and which other operator replicas monitor each shard.
 
 use std::{
     collections::BTreeMap,
@@ -19,8 +19,9 @@ use crate::{
     k8s::lease::Leader,
 };
 
-/// A period in which this replica monitors a shard, with its election. The period ends when its leadership does, so no
-/// task ever acts on what it knew from an earlier term. `None` while the replica does not monitor the shard.
+/// A period in which this operator replica monitors a shard, as the handle of that period's leader election. The term
+/// ends when its leadership ends, so no task acts on state from an earlier term. `None` while this operator replica
+/// does not monitor the shard.
 pub(crate) type Term = Option<Leader>;
 
 /// The state of all shards. Clones share it.
@@ -28,7 +29,7 @@ pub(crate) type Term = Option<Leader>;
 pub(crate) struct Shards {
     count: u16,
     terms: Arc<BTreeMap<u16, watch::Sender<Term>>>,
-    /// The health ports of the other replicas that monitor each shard, its leader first.
+    /// The health endpoints of the other operator replicas that monitor each shard, with the shard's leader first.
     peers: Arc<Mutex<BTreeMap<u16, Vec<SocketAddr>>>>,
 }
 
@@ -57,7 +58,7 @@ impl Shards {
         self.terms.get(&self.of(cluster)).map_or_else(|| watch::channel(None).1, watch::Sender::subscribe)
     }
 
-    /// Returns the time until which this replica leads a cluster.
+    /// Returns the time until which this operator replica is the leader of the cluster's shard.
     pub(crate) fn leader_until(&self, cluster: &ClusterKey) -> Option<Mono> {
         self.term(cluster).borrow().as_ref()?.leader_until()
     }
@@ -71,8 +72,8 @@ impl Shards {
     }
 }
 
-/// Runs `task` for a cluster, and starts it again whenever a term of its shard starts or ends. The task gets the state of
-/// that term, or `None` between terms. Without shards there is only one term.
+/// Runs `task` for a cluster, and restarts it whenever a term of the cluster's shard starts or ends. The task gets the
+/// [`Shared`] of that term, or `None` between terms. Without sharding there is only one term.
 pub(crate) async fn each_term<F: Future<Output = ()>>(
     shared: Shared,
     key: ClusterKey,

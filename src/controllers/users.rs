@@ -1,8 +1,8 @@
 //! Runs the `MysqlUser` and `MysqlDatabase` controllers while this process is the leader. An object is reconciled when
 //! its spec changes, and then once a minute, which repairs drift and picks up a changed Secret.
 //!
-//! `reconcile` has the steps that both kinds share, and `user` and `database` the rest. `plan` and `grants` decide on an
-//! account's statements without I/O.
+//! `reconcile` has the steps that both kinds share, and `user` and `database` the rest. `plan` and `grants` decide on
+//! an account's statements without I/O.
 
 mod account;
 mod copies;
@@ -81,7 +81,8 @@ async fn control<K: Managed>(shared: &Shared, known: &watch::Receiver<Known>, ev
 }
 
 /// Returns the objects whose [`Revision`] is not in `seen`, and updates `seen`. The start of a deletion increments the
-/// generation. Objects with the same [`Target`] as a changed or removed one are returned too, because one may take over.
+/// generation. Objects with the same [`Target`] as a changed or removed one are returned too, because one of them may
+/// take over the account or database.
 fn changed<K: Managed>(
     store: &Store<DeserializeGuard<K>>,
     seen: &mut BTreeMap<Revision, Option<Target>>,

@@ -1,4 +1,4 @@
-//! Runs this replica's part of the shards: follows the assignment, and starts and ends the terms of its shards.
+//! Starts and stops the monitoring of shards on this operator replica, following the assignment of shards to replicas.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,23 +30,23 @@ use crate::{
     },
 };
 
-/// Shortest time between two exchanges with the other replicas.
+/// Minimum time between two rounds. In each round, the operator replicas exchange their state.
 const ROUND: Duration = Duration::from_secs(1);
-/// Time before the first assignment. Replicas that start together would otherwise each begin with all shards.
+/// Time before the first assignment. Operator replicas that start together would otherwise each begin with all shards.
 const FIRST_ROUNDS: Duration = Duration::from_secs(2);
-/// Time after which a shard counts as warm although some of its clusters have not been probed.
+/// Time after which a shard counts as warm (ready to be led) although some of its clusters have not been probed.
 const WARM_AFTER: Duration = Duration::from_secs(30);
 
-/// A running term of one shard.
+/// A period in which this operator replica monitors one shard and takes part in its leader election.
 struct Term {
     shared: Shared,
     started: Instant,
     warm: bool,
     /// Whether the last round showed this replica as the shard's leader.
     leads: bool,
-    /// The first round that showed this replica as the holder of the shard's Lease.
+    /// Time of the first round that showed this operator replica as the holder of the shard's Lease.
     acquired: Option<Instant>,
-    /// Ends the term after its leadership has run out.
+    /// Stops the renewal of the shard's Lease. The term ends once the remaining leadership has expired.
     end: CancellationToken,
     task: AbortOnDropHandle<()>,
 }
@@ -70,15 +70,16 @@ pub(super) struct Coordinator {
 }
 
 impl Coordinator {
-    /// Runs until the shards are released, or the main Lease is lost. `joint` is the election for that Lease.
+    /// Runs until the shards' Leases are released, or the main Lease is lost. `joint` is the election for the main
+    /// Lease, which the operator replicas hold together.
     pub(super) async fn run(self, joint: Elector<SystemClock>) -> Result<Outcome, Lost> {
         let (settings, mut terms) = (&self.settings, BTreeMap::new());
         let (lease, timing) = ((settings.lease_namespace.as_str(), settings.lease_name.as_str()), settings.timing);
         let gone_after = Duration::from_millis(timing.lease_ms()) * 2;
         let mut list =
             ReplicaList::new(self.shared.client.clone(), lease, &settings.pod_name, self.shards.count(), gone_after);
-        // A replica that cannot use the Leases of the shards must not hold the main one, which would block a single
-        // leader. That happens when a rollback removes its permissions.
+        // An operator replica that cannot use the shards' Leases must not hold the main Lease, because that would block
+        // an unsharded operator from becoming the leader. That happens when a rollback removes its permissions.
         let (listed, mut is_listed) = watch::channel(false);
         let elections = self.elections.clone();
         let mut joint = spawn(async move {
@@ -94,8 +95,9 @@ impl Coordinator {
         Ok(Outcome::Released)
     }
 
-    /// Follows the assignment. Returns if this replica was `listed`, has not been for `gone_after` because the API server
-    /// refuses its requests, and leads nothing.
+    /// Starts and ends terms in every round. Sets `listed` once this operator replica has exchanged its state. Returns
+    /// if the API server refuses the exchange, the last successful one is older than `gone_after`, and this operator
+    /// replica holds no shard's Lease.
     async fn balance(
         &self,
         list: &mut ReplicaList,
@@ -131,7 +133,7 @@ impl Coordinator {
         }
     }
 
-    /// Updates the state of the terms, reports their changes, and returns what the other replicas need to know.
+    /// Updates the terms, logs changes of leadership, and returns the state to publish to the other operator replicas.
     fn describe(&self, terms: &mut BTreeMap<u16, Term>) -> Replica {
         for (shard, term) in terms.iter_mut() {
             term.warm = term.warm || term.started.elapsed() >= WARM_AFTER || self.is_probed(*shard);
@@ -200,7 +202,7 @@ impl Coordinator {
         let lease = lease::Settings {
             namespace: self.settings.lease_namespace.clone(),
             name: format!("{name}-shard-{shard}-of-{}", self.shards.count()),
-            // A new identity, because an election must not inherit the Lease of an earlier term.
+            // Each term has a new holder identity, because its election must not inherit the Lease of an earlier term.
             identity: lease::identity(&self.settings.pod_name),
             timing,
         };
@@ -224,8 +226,8 @@ impl Coordinator {
     }
 }
 
-/// Runs the election and the controllers of one term. A term that is given up stops renewing its Lease and lets it
-/// expire, so that no action of it can overlap with the next leader's.
+/// Runs the election and the controllers of one term. When `end` is cancelled, the term stops renewing its Lease and
+/// lets it expire, so that none of its actions can overlap with the next leader's.
 async fn run_term<F: Future<Output = ()>>(
     shared: Shared,
     controllers: Controllers,
@@ -258,7 +260,7 @@ async fn run_term<F: Future<Output = ()>>(
     }
 }
 
-/// Returns the other replicas that can report on a shard, its leader first.
+/// Returns the addresses of the other operator replicas that can report on a shard, with the shard's leader first.
 fn peers(replicas: &BTreeMap<String, Replica>, me: &str, shard: u16) -> Vec<SocketAddr> {
     let others = replicas.iter().filter(|(name, _)| *name != me).map(|(_, replica)| replica);
     let mut monitoring: Vec<_> = others.filter(|it| it.led.contains(&shard) || it.warm.contains(&shard)).collect();

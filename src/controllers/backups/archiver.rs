@@ -1,4 +1,4 @@
-//! Keeps the archiver's Secret and Deployment, and exchanges the assignment for the archiver's report.
+//! Manages the Secret and the Deployment of the binary log archiver, sends it its assignment, and reads its report.
 
 use k8s_openapi::{
     ByteString,
@@ -32,7 +32,7 @@ use crate::{
 
 /// Annotation on the Deployment: a hash of the spec that Baton has applied.
 const ANNOTATION_HASH: &str = "mysql.baton.dev/spec-hash";
-/// Reason while the archiver's report is not available.
+/// Reason of the `Archiving` condition while the operator cannot get the archiver's report.
 pub(super) const UNAVAILABLE: &str = "ArchiverUnavailable";
 
 impl From<CallError> for Problem {
@@ -45,7 +45,8 @@ fn conflict(kind: &str, name: &str) -> Problem {
     Problem::new("NameConflict", format!("{kind} {name} exists and does not belong to this cluster; delete it"))
 }
 
-/// Creates or updates the Secret and the Deployment. Returns the identity for calling the pods.
+/// Creates or updates the Secret and the Deployment. Returns the TLS identity with which the operator calls the
+/// archiver and the backup pods.
 pub(super) async fn ensure(client: &Client, builder: &Builder<'_>) -> Result<Managers, Problem> {
     let identity = Box::pin(identity(client, builder.cluster)).await?;
     let api: Api<Deployment> = Api::namespaced(client.clone(), &builder.cluster.namespace().unwrap_or_default());
@@ -99,7 +100,7 @@ pub(super) fn address(pod: &Pod) -> Option<ServerAddr> {
     ServerAddr::new(status.pod_ip.as_ref()?, CONTROL_PORT).ok().filter(|_| pod.metadata.deletion_timestamp.is_none())
 }
 
-/// Sends the assignment to the archiver. `known` caches its address.
+/// Sends the assignment to the archiver, and returns its report. `known` caches the address of its pod.
 pub(super) async fn exchange(
     client: &Client,
     cluster: &MysqlCluster,

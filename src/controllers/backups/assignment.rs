@@ -22,8 +22,8 @@ use crate::{
     controllers::{instances::engine_view::EngineView, model::connect::Connect},
 };
 
-/// Returns the name of a cluster's directory in the repository. A cluster that is created again gets another one, so
-/// that it cannot damage the backups of the first.
+/// Returns the name of a cluster's directory in the repository, which is called its history. A recreated cluster gets
+/// another directory, so that it cannot damage the backups of the earlier cluster.
 pub(super) fn history_id(cluster: &MysqlCluster) -> String {
     format!("{}-{}", cluster.name_any(), cluster.uid().unwrap_or_default().chars().take(8).collect::<String>())
 }
@@ -49,7 +49,8 @@ pub(super) fn build(
     Assignment { repository, history, sources, interval_ms: spec.archive.interval.as_ms(), retention, revision }
 }
 
-/// Returns the servers that may be read. `known` is `None` while the cluster has no engine.
+/// Returns the servers that the archiver and the backup Jobs may read from. `known` is `None` while no failover engine
+/// runs for the cluster.
 pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Connect)>) -> Sources {
     let status = cluster.status.as_ref();
     let epoch = status.and_then(|status| status.epoch?.try_into().ok()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Keeps short failures of the archiver out of the `Archiving` condition, and lasting ones in it. Performs no IO.
+//! Delays the report of an archiver failure in the `Archiving` condition until the failure has lasted. Performs no IO.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use crate::{api::common::Truth, k8s::conditions::DesiredCondition};
 
 /// Time for which a failure of the archiver must last before the status shows it.
 const GRACE: Duration = Duration::from_secs(10);
-/// The same for an archiver that does not respond, because its pod may be starting, and for a primary that may still be
-/// shutting down.
+/// Replaces `GRACE` for an archiver that does not respond, because its pod may be starting. Also applies to a stopped
+/// cluster, because its primary may still be shutting down.
 const START_GRACE: Duration = Duration::from_secs(45);
 
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl Debounce {
     /// Returns the condition to write, or `None` to keep the stored one.
     pub(super) fn filter(&mut self, archiving: DesiredCondition, now: Instant) -> Option<DesiredCondition> {
         let failed_for = self.failing_since.map(|since| now - since);
-        // A restart does not end a failure, or an archiver in a crash loop would never raise the alert.
+        // A restart of the archiver does not end a failure. Otherwise a crash loop would never raise the alert.
         if archiving.reason == status::STARTING {
             return failed_for.is_none_or(|time| time < START_GRACE).then_some(archiving);
         }

@@ -1,4 +1,4 @@
-//! Creates the unscheduled `MysqlBackup`s, writes the status of any, and removes those that Baton no longer needs.
+//! Creates unscheduled `MysqlBackup`s, writes the status of every `MysqlBackup`, and deletes obsolete ones.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -29,9 +29,9 @@ use crate::{
 
 /// Time after a failed backup before Baton starts an unscheduled one.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
-/// The same after a backup that has succeeded and yet has not met the need.
+/// Time after a successful backup before Baton starts an unscheduled one, if the archiver still asks for it.
 const REPEAT_AFTER: SignedDuration = SignedDuration::from_mins(1);
-/// Number of Baton's own failed backups that are kept.
+/// Number of failed `MysqlBackup`s that are kept, among those that Baton created.
 const FAILURES_KEPT: usize = 3;
 /// Maximum length of a message, in bytes.
 const MESSAGE_MAX: usize = 2048;
@@ -40,7 +40,8 @@ fn api(client: &Client, backup: &MysqlBackup) -> Api<MysqlBackup> {
     Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default())
 }
 
-/// Creates one of Baton's own backups, unless it exists. `schedule` is empty for an unscheduled one.
+/// Creates a `MysqlBackup` unless it exists, and labels it as created by Baton. `schedule` is the name of its
+/// `MysqlBackupSchedule`, or empty for an unscheduled backup.
 pub(super) async fn create(client: &Client, mut backup: MysqlBackup, schedule: &str) -> Result<(), CallError> {
     backup.labels_mut().insert(LABEL_SCHEDULE.to_owned(), schedule.to_owned());
     match Box::pin(call("create a MysqlBackup", api(client, &backup).create(&PostParams::default(), &backup))).await {
@@ -49,7 +50,8 @@ pub(super) async fn create(client: &Client, mut backup: MysqlBackup, schedule: &
     }
 }
 
-/// Writes a status by compare-and-swap if it differs, with the conditions and the completion time of its phase.
+/// Adds the conditions and the completion time that match `status.phase`, and writes the status by compare-and-swap if
+/// it differs.
 pub(super) async fn write(
     client: &Client,
     backup: &MysqlBackup,
@@ -68,7 +70,8 @@ pub(super) async fn write(
     Box::pin(write_once(&api(client, backup), backup, status)).await
 }
 
-/// Acts on a summary that was made after the last backup had finished. With `postpones`, no backup starts.
+/// Deletes or expires obsolete `MysqlBackup`s, and creates one if the archiver asks for a backup and `postpones` is
+/// false. The archiver must have made `summary` of the repository after the last backup finished.
 pub(super) async fn follow(
     client: &Client,
     cluster: &MysqlCluster,

@@ -1,4 +1,4 @@
-//! The cached objects of one cluster.
+//! The cached `MysqlCluster`, `MysqlBackup`s and `MysqlBackupSchedule`s of one cluster.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use kube::{ResourceExt, core::DeserializeGuard};
 use super::status;
 use crate::api::{MysqlBackup, MysqlBackupSchedule, MysqlBackupStatus, MysqlCluster, mysql_backup::BackupPhase};
 
-/// A cluster with its backups and schedules. They may be a moment old.
+/// A cluster with its backups and schedules. They come from watch caches, and may be slightly stale.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Objects {
     pub(super) cluster: Option<Arc<MysqlCluster>>,
@@ -46,12 +46,13 @@ impl Objects {
         queue
     }
 
-    /// Returns the finished backups of a history, without those that were only tests.
+    /// Returns the result of `finished` without the `testOnly` objects, which test a restore and store no backup.
     pub(super) fn attempted(&self, history: &str) -> Vec<(&MysqlBackup, &MysqlBackupStatus)> {
         self.finished(history).into_iter().filter(|(_, status)| !status.test_only).collect()
     }
 
-    /// Returns the finished backups of a history, oldest first. An earlier cluster with the same name had another one.
+    /// Returns the finished backups in the repository directory `history`, oldest first. An earlier cluster with the
+    /// same name used another directory.
     pub(super) fn finished(&self, history: &str) -> Vec<(&MysqlBackup, &MysqlBackupStatus)> {
         let finished = self.backups().filter(|it| is_finished(it)).filter_map(|it| Some((it, it.status.as_ref()?)));
         let mut finished: Vec<_> = finished.filter(|(_, status)| status.history.as_deref() == Some(history)).collect();

@@ -47,16 +47,16 @@ use crate::{
 pub(super) const LABEL_COMPONENT: &str = "mysql.baton.dev/component";
 /// Value of [`LABEL_COMPONENT`].
 pub(super) const ARCHIVER: &str = "archiver";
-/// Number of further attempts of a backup Job. Each starts from nothing.
+/// `backoffLimit` of a backup Job. Each retry starts the backup from the beginning.
 const RETRIES: i32 = 2;
-/// Time for which a failed Job keeps its logs and its volume, in seconds.
+/// Time for which Kubernetes keeps a failed Job with its logs and its volume, in seconds.
 const KEEP_S: i32 = 3600;
-/// Time before a Job's deadline at which its test gives up.
+/// Time before a Job's deadline at which its restore test gives up, so that the pod can still report its result.
 const REPORT_TIME: SignedDuration = SignedDuration::from_secs(20);
 /// Time in which the archiver can upload the last transactions of a cluster that is deleted, in seconds.
 const ARCHIVER_GRACE_S: i64 = 60;
 
-/// The inputs of both kinds of pod.
+/// The inputs of the archiver's pod and of the backup pods.
 pub(super) struct Builder<'a> {
     pub(super) cluster: &'a MysqlCluster,
     pub(super) spec: &'a Backup,
@@ -77,7 +77,7 @@ pub(super) fn job_name(backup: &MysqlBackup) -> String {
 /// Returns the metadata of an object of `cluster` that is deleted with `owner`.
 pub(super) fn metadata(name: String, cluster: &str, owner: &impl Resource<DynamicType = ()>) -> ObjectMeta {
     let mut owners: Vec<_> = owner.controller_owner_ref(&()).into_iter().collect();
-    // Blocking the owner's deletion would need permission on its finalizers.
+    // `blockOwnerDeletion` would need RBAC permission on the owner's `finalizers` subresource.
     owners.iter_mut().for_each(|reference| reference.block_owner_deletion = None);
     ObjectMeta {
         name: Some(name),
@@ -93,7 +93,7 @@ pub(super) fn is_owned(object: &impl ResourceExt, owner: &impl ResourceExt) -> b
     object.owner_references().iter().any(|reference| Some(&reference.uid) == owner.meta().uid.as_ref())
 }
 
-/// Returns the policy by which an eviction uses up no attempt.
+/// Returns the `podFailurePolicy` with which an evicted pod does not count toward the Job's `backoffLimit`.
 fn ignore_evictions() -> PodFailurePolicy {
     let evicted = PodFailurePolicyOnPodConditionsPattern {
         type_: "DisruptionTarget".to_owned(),
@@ -111,7 +111,7 @@ impl Builder<'_> {
     pub(super) fn archiver(&self) -> Deployment {
         let amounts =
             |all: &[(&str, &str)]| all.iter().map(|(name, it)| ((*name).into(), Quantity((*it).into()))).collect();
-        // The driver holds a few copies of one event, and a row can have 1 GiB.
+        // The MySQL driver holds a few copies of one binary log event in memory, and a row can be as large as 1 GiB.
         let resources = Resources {
             requests: amounts(&[("cpu", "20m"), ("memory", "64Mi")]),
             limits: amounts(&[("cpu", "2"), ("memory", "4Gi")]),
@@ -125,7 +125,8 @@ impl Builder<'_> {
             env: Some(vec![text("BATON_REPOSITORY_FILE", "/dev/shm/repository.json"), text("BATON_SPOOL_DIR", "/tmp")]),
             resources: Some(containers::resources(&resources)),
             volume_mounts: spool.as_ref().map(|volume| vec![mount(&volume.name, "/tmp", true)]),
-            // `kubectl drain` refuses a pod with an `emptyDir`, so the spool is in the container's own file system.
+            // `kubectl drain` refuses a pod with an `emptyDir`, so the archiver spools to the container's own file
+            // system, unless the PodTemplate has a volume `spool`.
             security_context: Some(SecurityContext {
                 read_only_root_filesystem: Some(spool.is_some()),
                 ..containers::context()
@@ -146,7 +147,7 @@ impl Builder<'_> {
         Deployment { metadata: metadata(archiver_name(&name), &name, self.cluster), spec, status: None }
     }
 
-    /// With `test_only`, the Job makes no backup.
+    /// Builds the Job of a backup. With `test_only`, the Job only tests a restore to that target.
     pub(super) fn job(
         &self,
         backup: &MysqlBackup,
@@ -205,7 +206,8 @@ impl Builder<'_> {
         rollout.map(|rollout| rollout.revisions.as_slice()).unwrap_or_default()
     }
 
-    /// Returns the image of the first donor that is an instance, because a clone needs the donor's release series.
+    /// Returns the MySQL image of a backup Job. The default is the image of the first donor that Baton runs, because
+    /// `CLONE INSTANCE` needs the donor's release series.
     fn image(&self, sources: &Sources) -> String {
         let instances = self.cluster.status.as_ref().map(|status| status.instances.as_slice()).unwrap_or_default();
         let of_donor = sources.replicas.iter().chain(&sources.primary).find_map(|donor| {
@@ -216,7 +218,7 @@ impl Builder<'_> {
         self.spec.image.as_ref().or(of_donor).or(of_spec).cloned().unwrap_or_default()
     }
 
-    /// Builds the volume for the copy, which is deleted with the pod.
+    /// Builds the volume into which the Job clones the data. It is deleted with the pod.
     fn scratch(&self) -> Volume {
         let storage = self.cluster.spec.instances.as_ref().map(|instances| &instances.storage);
         let largest = storage.map(|storage| storage.grow_to.as_ref().unwrap_or(&storage.size));
@@ -239,7 +241,8 @@ impl Builder<'_> {
         stored.and_then(|text| serde_json::from_str::<PodTemplateSpec>(text).ok()?.spec).unwrap_or_default()
     }
 
-    /// Builds a pod that may run where the instances run, pulls images as they do, and has their user.
+    /// Builds a pod that runs on the same nodes and as the same user as the instances. It copies the node selector, the
+    /// tolerations, the image pull Secrets and the security context from their PodTemplate.
     fn template(&self, component: &str, mut container: Container, mut volumes: Vec<Volume>) -> PodTemplateSpec {
         let given = self.given();
         let port = ContainerPort { container_port: CONTROL_PORT.into(), ..ContainerPort::default() };

@@ -59,7 +59,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the Secrets and the Deployment are read again.
 const REFRESH: Duration = Duration::from_secs(10);
 
-/// The objects that the pods depend on.
+/// The content of the Secrets and of the spec that the operator needs to give the pods their assignment.
 #[derive(Clone)]
 struct Support {
     repository: Settings,
@@ -74,7 +74,7 @@ pub(super) struct BackupController {
     key: ClusterKey,
     objects: watch::Receiver<Objects>,
     marks: Marks,
-    /// The last result of reading the objects, with its time and the UID and generation of the cluster.
+    /// The last result of `read_support`, with its time and the UID and generation of the cluster.
     support: Option<(Instant, String, Result<Support, Problem>)>,
     archiver: Option<ServerAddr>,
     report: Option<ArchiveReport>,
@@ -170,7 +170,7 @@ impl BackupController {
         Ok(Builder { cluster, spec, settings, options })
     }
 
-    /// Returns the identity for calling the pods, and their assignment.
+    /// Returns the TLS identity with which the operator calls the archiver and the backup pods, and their assignment.
     async fn prepare(&mut self, cluster: &MysqlCluster, objects: &Objects) -> Result<(Managers, Assignment), Problem> {
         let version = json!([cluster.uid(), cluster.metadata.generation]).to_string();
         let support = match self.support.clone().filter(|(at, of, _)| at.elapsed() < REFRESH && *of == version) {
@@ -269,7 +269,7 @@ impl BackupController {
         let status =
             Rendering { history, objects, report, archiving, now }.status(&before, cluster.metadata.generation);
         self.measure(&status, lag_ms);
-        // A recovery writes the same object by compare-and-swap, and a conflict would delay it.
+        // A failover or switchover writes the same status by compare-and-swap, and a conflict would delay it.
         let recovering = self.shared.registry.view(&self.key).is_some_and(|view| view.recovering.is_some());
         if status == before || recovering || !self.shared.leads() {
             return Ok(());

@@ -25,8 +25,9 @@ const IDENTITY: &str = "identity";
 /// Maximum size of the values that are read from one Secret, in bytes.
 const SECRET_MAX: usize = 256 * 1024;
 
-/// Returns the settings, with the content of their Secrets. Pods get these from the operator and mount no Secret, so
-/// that a change takes effect within seconds and a missing Secret shows in a condition. `stored` is `spec` as JSON.
+/// Returns the repository's settings, with the content of its Secrets. The operator sends them to the pods, which do
+/// not mount these Secrets. A change therefore takes effect within seconds, and a missing Secret shows in a condition.
+/// `stored` is `spec` as JSON.
 pub(crate) async fn settings(
     secrets: &Api<Secret>,
     spec: &Repository,
@@ -54,7 +55,7 @@ pub(crate) async fn settings(
     Ok(settings)
 }
 
-/// Converts the moment in a spec. No field means the end of the archive.
+/// Converts the point-in-time target of a restore. A target without any field means the end of the archive.
 pub(crate) fn target(to: &RestoreTarget) -> Result<Target, String> {
     match (&to.time, &to.before_gtid, &to.backup) {
         (None, None, None) => Ok(Target::Latest),
@@ -65,9 +66,9 @@ pub(crate) fn target(to: &RestoreTarget) -> Result<Target, String> {
     }
 }
 
-/// Adds the repository's identity to a pod, and mounts its volume in the first container.
+/// Gives a pod the ServiceAccount for the repository, and mounts a repository volume in the first container.
 pub(crate) fn add_access(spec: &Repository, writable: bool, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
-    // Azure's webhook adds the identity only to pods with this label.
+    // Azure's Workload Identity webhook injects credentials only into pods with this label.
     if spec.azure.as_ref().is_some_and(|azure| azure.secret_name.is_none()) {
         metadata.labels.get_or_insert_default().insert("azure.workload.identity/use".to_owned(), "true".to_owned());
     }

@@ -39,7 +39,7 @@ use crate::{
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// Time after the end of a deleted pod's grace period at which its node is assumed to be down.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
-/// Start of the part of a message that outlives the pod of a failed attempt.
+/// Prefix of the part of `status.message` that keeps the error of a failed attempt after its pod is deleted.
 const EARLIER: &str = " (an earlier attempt failed: ";
 
 /// Everything that a Job needs from its cluster.
@@ -55,7 +55,7 @@ struct Attempt {
     name: String,
     has_failed: bool,
     created: Option<Time>,
-    /// Time by which the kubelet must have stopped the pod, if that has been deleted.
+    /// Time by which the kubelet must have stopped the pod. `None` unless the pod is being deleted.
     stop_by: Option<Timestamp>,
     address: Option<ServerAddr>,
     /// Reason why the pod does not start.
@@ -100,7 +100,7 @@ pub(super) async fn advance(
     let namespace = cached.namespace().unwrap_or_default();
     let (backups, jobs) =
         (Api::<MysqlBackup>::namespaced(client.clone(), &namespace), Api::namespaced(client.clone(), &namespace));
-    // A stale object would get a second Job after its first was deleted.
+    // The cached `MysqlBackup` may still be unfinished after its Job was deleted, and would then get a second Job.
     let backup = Box::pin(call("read the MysqlBackup", get_with_spec(backups, &cached.name_any()))).await?;
     let Some((backup, spec)) = backup.filter(|(it, _)| !is_finished(it) && it.metadata.deletion_timestamp.is_none())
     else {
@@ -137,14 +137,14 @@ pub(super) async fn advance(
     if matches!(status.phase, BackupPhase::Pending | BackupPhase::Running) {
         return Ok(None);
     }
-    // This frees the volume. If it fails, the Job's time to live does that.
+    // Deleting the Job frees its volume. If the request fails, `ttlSecondsAfterFinished` deletes the Job later.
     if let Some(job) = job.filter(|_| !keep_job) {
         drop(delete(&jobs, &job).await);
     }
     Ok(Some(status))
 }
 
-/// Deletes the Job of a failed or stuck backup, which keeps a volume for the whole data.
+/// Deletes the Job of a failed or stuck backup, to free its volume, which is sized for a full copy of the data.
 pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
     let jobs: Api<Job> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
     let name = pods::job_name(backup);
@@ -155,7 +155,7 @@ pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(),
     }
 }
 
-/// Deletes exactly this Job. Another leader may have created the next one under the same name.
+/// Deletes the Job with a UID precondition, because another leader may have created a new Job with the same name.
 async fn delete(jobs: &Api<Job>, job: &Job) -> Result<(), CallError> {
     let params = DeleteParams::background().preconditions(Preconditions { uid: job.uid(), resource_version: None });
     Box::pin(call("delete the backup's Job", jobs.delete(&job.name_any(), &params))).await.map(drop)
@@ -192,7 +192,7 @@ async fn start(
     })
 }
 
-/// Builds the Job for a node on which it can clone the cluster.
+/// Builds the Job, and restricts it to nodes with the instances' CPU architecture, which `CLONE INSTANCE` requires.
 async fn job(
     client: &Client,
     backup: &MysqlBackup,
@@ -211,7 +211,8 @@ async fn job(
     Ok(job)
 }
 
-/// Returns the phase and the message, and adds the Job's result to `status`.
+/// Reads the Job's pods, and sends the running one its assignment. Returns the backup's phase and message, and adds the
+/// Job's result to `status`.
 async fn observe(
     client: &Client,
     job: &Job,
@@ -232,7 +233,8 @@ async fn observe(
     }
     let known = status.message.split_once(EARLIER).and_then(|(_, why)| why.strip_suffix(')'));
     let earlier = result.and_then(|result| result.backup.err()).or_else(|| known.map(str::to_owned));
-    // Each failed pod keeps a volume for the whole data. It goes once the status has a reason.
+    // Each failed pod holds a volume sized for a full copy of the data. Delete the pod once the status records why an
+    // attempt failed.
     for failed in attempts.iter().filter(|attempt| attempt.has_failed && (known.is_some() || earlier.is_none())) {
         drop(
             Box::pin(call("delete the pod of a failed attempt", api.delete(&failed.name, &DeleteParams::default())))
@@ -254,7 +256,8 @@ async fn observe(
     })
 }
 
-/// Returns the final phase and message, if there are any yet. Only a pod's own result makes a backup succeed.
+/// Returns the final phase and message, or `None` while the backup runs. A backup succeeds only if its pod reports
+/// success in its termination message, whatever the Job's status.
 fn conclude(
     job: &Outcome,
     result: Option<&BackupResult>,

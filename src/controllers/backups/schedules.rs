@@ -28,14 +28,15 @@ fn created(schedule: &MysqlBackupSchedule) -> Timestamp {
     schedule.creation_timestamp().map(|time| time.0).unwrap_or_default()
 }
 
-/// Returns the time at which the schedule is due, or the reason why it never is.
+/// Returns the time at which the schedule's next backup is due, or the reason why the schedule cannot run.
 fn due(schedule: &MysqlBackupSchedule, last: Option<&Time>, blocked: Option<&Problem>) -> Result<Timestamp, Problem> {
     let due = parse(schedule).and_then(|times| times.next(last.map_or_else(|| created(schedule), |time| time.0)));
     let due = due.map_err(|why| Problem::new("InvalidSchedule", why))?;
     blocked.cloned().map_or(Ok(due), Err)
 }
 
-/// Creates a backup if one is due and the previous one has finished. `blocked` says why the cluster can have none.
+/// Creates a backup if one is due and the previous one has finished. `blocked` is the reason why the cluster cannot be
+/// backed up.
 pub(super) async fn reconcile(
     client: &Client,
     schedule: &MysqlBackupSchedule,
@@ -49,7 +50,7 @@ pub(super) async fn reconcile(
     let due_now =
         due(schedule, last.as_ref(), blocked).ok().filter(|due| *due <= now && !busy && !schedule.spec.suspend);
     if let Some(due) = due_now {
-        // The name follows from the status, so that a repeated attempt creates no second backup.
+        // The name is derived from `status.lastScheduleTime`, so that a retry creates no second backup.
         let (spec, backup_name) = (&schedule.spec, format!("{name}-{}", due.as_second() / 60));
         let metadata = pods::metadata(backup_name, &spec.cluster_name, schedule);
         let spec = MysqlBackupSpec {
@@ -79,7 +80,8 @@ pub(super) async fn reconcile(
     Box::pin(write_once(&api, schedule, status)).await
 }
 
-/// Says which schedule has had no successful backup in time. `newest` is the time of the newest usable backup.
+/// Returns a message about the first schedule that is invalid or whose backup is overdue. `newest` is the time of the
+/// newest usable backup.
 pub(super) fn late(objects: &Objects, newest: Timestamp, now: Timestamp) -> Option<String> {
     let running = !objects.queue().is_empty();
     objects.schedules().filter(|schedule| !schedule.spec.suspend).find_map(|schedule| {

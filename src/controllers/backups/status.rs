@@ -24,13 +24,14 @@ use crate::{
     k8s::conditions::{self, DesiredCondition, cut},
 };
 
-/// Lag that is allowed in addition to two intervals, in milliseconds.
+/// Lag that the archiver may have in addition to twice `spec.backup.archive.interval`, in milliseconds.
 const LAG_MS: u64 = 20_000;
 /// Maximum number of backups in the status.
 const BACKUPS_MAX: usize = 64;
 /// Maximum length of a message or a GTID set, in bytes.
 const TEXT_MAX: usize = 2048;
-/// Reason of the `Archiving` condition while no backup leads to the end of the archive.
+/// Reason of the `Archiving` condition while the newest transactions cannot be restored from any backup plus the
+/// archived binary logs.
 pub(super) const GAP: &str = "Gap";
 /// Reason of the `Archiving` condition while a stopped cluster may have transactions that the archive lacks.
 pub(super) const INCOMPLETE: &str = "Incomplete";
@@ -58,7 +59,7 @@ fn inactive(status: Option<&MysqlClusterStatus>) -> Option<&str> {
     ready.map_or(Some(CREATING), |ready| Some(ready.reason.as_str()).filter(|it| [CREATING, STOPPED].contains(it)))
 }
 
-/// Evaluates the archiver's report.
+/// Returns the `Archiving` condition for the archiver's report, or for the failure to get that report.
 pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &Problem>) -> DesiredCondition {
     let condition =
         |truth, reason: &str, message: &str| DesiredCondition::new(ARCHIVING, truth, reason, cut(message, TEXT_MAX));
@@ -114,7 +115,7 @@ pub(super) fn archiving(cluster: &MysqlCluster, report: Result<&ArchiveReport, &
 pub(super) struct Rendering<'a> {
     pub(super) history: &'a str,
     pub(super) objects: &'a Objects,
-    /// The last report of this process, however old.
+    /// The last report that this process has received from the archiver, however old.
     pub(super) report: Option<&'a ArchiveReport>,
     /// The `Archiving` condition. `None` keeps the stored one.
     pub(super) archiving: Option<&'a DesiredCondition>,
@@ -125,7 +126,7 @@ impl Rendering<'_> {
     pub(super) fn status(&self, before: &MysqlClusterStatus, generation: Option<i64>) -> MysqlClusterStatus {
         let mut status = before.clone();
         let mut set = |wanted: &DesiredCondition| {
-            // The other writers have their own order, so a condition stays where it is.
+            // Other controllers order the conditions in their own way, so update an existing condition in place.
             let rendered = conditions::render(&before.conditions, std::slice::from_ref(wanted), generation, self.now);
             match (status.conditions.iter_mut().find(|it| it.type_ == wanted.type_), rendered.into_iter().next()) {
                 (Some(stored), Some(new)) => *stored = new,
@@ -148,7 +149,7 @@ impl Rendering<'_> {
         self.report?.summary.as_ref()
     }
 
-    /// `current` says whether the archive keeps up.
+    /// Updates `status.backup`. `current` is true while the archiver keeps up with the primary.
     fn backup(&self, mut status: BackupStatus, current: bool) -> BackupStatus {
         self.history.clone_into(&mut status.history);
         let tests = self.objects.finished(self.history).into_iter().filter_map(|(_, it)| it.test.clone());
@@ -156,7 +157,8 @@ impl Rendering<'_> {
         status.expected_restore_time =
             self.report.and_then(|it| it.restore_s).map(round_up).or(status.expected_restore_time);
         let Some(summary) = self.summary() else {
-            // The end of an open range is unknown here, and its start is a safe value.
+            // Without a summary of the repository, the end of a recoverable range that has no `until` is unknown. The
+            // start of that range is a safe value for its end.
             let starting = self.archiving.is_some_and(|it| it.reason == STARTING);
             for range in status.recoverable.iter_mut().filter(|_| !current && !starting) {
                 range.until.get_or_insert(range.from.clone());
@@ -216,7 +218,7 @@ impl Rendering<'_> {
     }
 }
 
-/// Adds the ranges and the backups of `stored` that lie before those of a summary that has only the newest.
+/// Completes a partial summary, which has only the newest backups, with the earlier ranges and backups in `stored`.
 fn add_earlier(stored: &BackupStatus, ranges: &mut Vec<TimeRange>, backups: &mut Vec<StoredBackup>) {
     let Some(first) = ranges.first().cloned() else { return };
     let (mut earlier, mut from) = (Vec::new(), first.from.clone());
@@ -234,7 +236,8 @@ fn add_earlier(stored: &BackupStatus, ranges: &mut Vec<TimeRange>, backups: &mut
     backups.drain(..backups.len().saturating_sub(BACKUPS_MAX));
 }
 
-/// Rounds a time up to a minute, and to about a tenth of it, because each change is written to the status.
+/// Rounds the expected restore time up, in steps of a minute or at most a tenth of the time, because each change causes
+/// a status write.
 fn round_up(seconds: u64) -> Duration {
     let step = [21_600, 3600, 900, 300].into_iter().find(|step| seconds >= step * 10).unwrap_or(60);
     Duration::from_ms(seconds.clamp(1, u32::MAX.into()).next_multiple_of(step) * 1000)

@@ -1,7 +1,7 @@
-//! Generates and rotates the accounts of a cluster. The Secrets are the desired state, and the primary follows them.
+//! Generates and rotates the MySQL accounts of a cluster. The operator makes the primary match the Secrets.
 //!
-//! A rotation replaces Baton's account and the replication account with new ones, so that every step can be repeated and
-//! a probe shows which account a replica uses:
+//! A rotation replaces Baton's account and the replication account with new ones, so that every step can be repeated
+//! and a probe shows which account a replica uses:
 //!
 //! 1. The new accounts are added to the Secret under keys that start with `next-`, and are created on the primary.
 //! 2. When every running server has them, they become the current ones. The engine then reconnects the replicas.
@@ -43,7 +43,8 @@ pub(super) struct Generated {
 }
 
 impl Generated {
-    /// Creates the Secrets if they are missing, and starts a rotation if one is requested. `ca` is for clients.
+    /// Creates the Secrets if they are missing, and starts a rotation if one is requested. `ca` is copied to the
+    /// administrator's Secret, so that clients can verify the servers.
     pub(super) async fn ensure(api: &Api<Secret>, cluster: &Cluster, ca: Option<&str>) -> Result<Self, Failure> {
         let request = cluster.annotation(names::ANNOTATION_ROTATE_PASSWORDS).map(|text| digest(&json!(text)));
         let name = &cluster.key.name;
@@ -91,7 +92,7 @@ impl Generated {
         self.operator.data.keys().any(|key| key.starts_with(NEXT))
     }
 
-    /// Makes the next accounts the current ones if all `servers` have them.
+    /// Makes the `next-` accounts in the Secret the current ones, once all `servers` have them.
     pub(super) async fn switch(
         &mut self,
         api: &Api<Secret>,
@@ -127,7 +128,7 @@ fn account(content: &Content, prefix: &str, role: AccountRole) -> Option<Account
     Some(Account { user: user.clone(), password: Password(password.clone()), role, fingerprint })
 }
 
-/// Returns a password of 32 characters, the limit for replication, that satisfies `validate_password`.
+/// Returns a password that satisfies `validate_password`. It has 32 characters, the limit of `SOURCE_PASSWORD`.
 fn new_password() -> Result<String, Problem> {
     Ok(format!("Pw1-{}", random_hex(14)?))
 }

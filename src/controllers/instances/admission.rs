@@ -1,4 +1,4 @@
-//! Asks the API server whether it would admit a pod, before a running pod depends on that.
+//! Asks the API server whether it would admit a new pod, before the operator deletes the pod that it replaces.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, api::PostParams};
@@ -10,7 +10,7 @@ use crate::k8s::deadline::call;
 pub(super) async fn check(api: &Api<Pod>, pod: &Pod) -> Result<(), Failure> {
     let params = PostParams { dry_run: true, ..PostParams::default() };
     match Box::pin(call("create a pod in a dry run", api.create(&params, pod))).await {
-        // The pod to be replaced still has the name, and its share of a quota.
+        // The pod to be replaced still holds the name and its share of the ResourceQuota, so neither error counts.
         Err(error) if error.is_already_exists() || error.to_string().contains("exceeded quota") => Ok(()),
         result => Ok(result.map(drop)?),
     }

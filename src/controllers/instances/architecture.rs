@@ -1,4 +1,5 @@
-//! Keeps the pods that clone a cluster on nodes with its CPU architecture, because MySQL clones only within one.
+//! Schedules the pods that clone a cluster on nodes with its CPU architecture. `CLONE INSTANCE` requires the same
+//! architecture on the donor and the recipient.
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodSpec};
 use kube::{Api, Client, ResourceExt};

@@ -7,9 +7,9 @@ use crate::core::{
 
 /// Age at which a binary log is purged by default, in seconds.
 pub(super) const KEEP_S: u64 = 86_400;
-/// Use of the volume from which binary logs are purged whatever their age, in percent.
+/// Volume usage, in percent, from which binary logs are purged whatever their age.
 const URGENT_PERCENT: u32 = 90;
-/// Use of the volume from which they are purged even if the archive lacks them, in percent.
+/// Volume usage, in percent, from which binary logs are purged even if they have not been archived.
 const FULL_PERCENT: u32 = 95;
 
 pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
@@ -17,7 +17,8 @@ pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
 }
 
 /// Returns the request that purges only what every server has executed, or `None` if some server was never probed.
-/// `archived` is set for a cluster with an archive, whose transactions are kept until the volume is nearly full.
+/// `archived` is the GTID set in the cluster's archive, if it has one. Transactions that the archive lacks are kept
+/// until the volume is nearly full.
 pub(super) fn purge(
     snapshot: &Snapshot,
     volume: Option<Volume>,

@@ -1,7 +1,8 @@
 //! Issues and renews the certificates of a cluster's servers and of its instance managers.
 //!
-//! The pods always mount the Secret `NAME-server-tls`, into which a user's certificate is copied after it has been
-//! checked. A new CA is trusted before it is used, because the kubelets update mounted Secrets at different times.
+//! The pods always mount the Secret `NAME-server-tls`. The operator verifies a user's certificate, and then copies it
+//! into that Secret. It adds a new CA to `ca.crt` before it uses a certificate from that CA, because the kubelets
+//! update mounted Secrets at different times.
 
 use std::{
     collections::BTreeMap,
@@ -56,7 +57,7 @@ static CLUSTER_DOMAIN: LazyLock<String> =
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Returns the identity for calling the cluster's managers, which is created once.
+/// Returns the TLS identity with which the operator calls the cluster's instance managers. Creates it on first use.
 pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Managers, Failure> {
     let create = |content: &mut Content| {
         if content.data.is_empty() {
@@ -222,7 +223,7 @@ fn verify(content: &Content, host: &str) -> Result<(), Error> {
     let (leaf, intermediates) = chain.split_first().ok_or("tls.crt has no certificate")?;
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
     match verifier.verify_server_cert(leaf, intermediates, &ServerName::try_from(host)?, &[], UnixTime::now()) {
-        // The message of this error contains the current time.
+        // rustls puts the current time into this error's message, which would change the status on every check.
         Err(rustls::Error::InvalidCertificate(rustls::CertificateError::ExpiredContext { .. })) => {
             Err("it has expired")?
         }

@@ -18,7 +18,7 @@ use crate::{
 
 /// Time in which a kubelet expands a mounted file system, if the driver can do that.
 const ONLINE_RESIZE: SignedDuration = SignedDuration::from_secs(180);
-/// Time after which a driver is assumed to expand only volumes that are not in use.
+/// Duration of `Resizing` after which the CSI driver is assumed to expand only volumes that are not in use.
 const RESIZE: SignedDuration = SignedDuration::from_secs(900);
 
 /// The parts of a claim that the controller reads.
@@ -29,7 +29,7 @@ pub(super) struct ClaimState {
     pub(super) lost: bool,
     /// Reason why the claim of a removed instance was kept.
     pub(super) retained: Option<String>,
-    /// Time after which that claim is deleted.
+    /// Time after which Baton deletes the retained claim.
     pub(super) delete_after: Option<Timestamp>,
     pub(super) owners: Vec<OwnerReference>,
     pub(super) version: Option<String>,
@@ -43,7 +43,8 @@ pub(super) struct ClaimState {
     pub(super) last_node: Option<String>,
     /// Whether a provisioner has been asked for the volume.
     pub(super) provisioning: bool,
-    /// Time since which the file system waits for a new pod to be expanded.
+    /// Time since which `FileSystemResizePending` is true. Set only after `ONLINE_RESIZE`, when the expansion is
+    /// assumed to need a new pod.
     pub(super) awaits_mount: Option<Timestamp>,
 }
 

@@ -1,4 +1,5 @@
-//! The parts of a pod that runs Baton's program in a MySQL image: an instance, a check or a backup. Performs no IO.
+//! Builds the parts that instance, check and backup pods share. Each runs the `baton` binary in a MySQL image. Performs
+//! no IO.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ use crate::{
 const USER: i64 = 999;
 const PROGRAM_FOLDER: &str = "/baton";
 
-/// Builds the init container that copies the program from the operator's image. `main` has the resources of the main
-/// container.
+/// Builds the init container that copies the `baton` binary from the operator's image. `main` has the resources of the
+/// main container.
 pub(crate) fn installer(settings: &InstanceSettings, main: &Resources) -> Container {
     // With the limits of the main container, the pod keeps its QoS class and needs no additional quota.
     let limited = !main.limits.is_empty();
@@ -42,7 +43,7 @@ pub(crate) fn empty_dir(name: &str) -> Volume {
     Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Volume::default() }
 }
 
-/// Returns the volumes for the program, its sockets and temporary files.
+/// Returns the volumes for the `baton` binary, for sockets and for temporary files.
 pub(crate) fn volumes() -> [Volume; 3] {
     ["baton", "run", "tmp"].map(empty_dir)
 }
@@ -82,8 +83,8 @@ pub(crate) fn pod_context(settings: &InstanceSettings) -> PodSecurityContext {
     }
 }
 
-/// Returns the command `baton instance SUBCOMMAND`. A dynamically linked program brings its own loader and libraries, because the
-/// MySQL image may have others.
+/// Returns the command `baton instance SUBCOMMAND`. A dynamically linked binary runs with its own loader and libraries,
+/// because those of the MySQL image may differ.
 pub(crate) fn command(subcommand: &str) -> Vec<String> {
     let program = match cfg!(target_feature = "crt-static") {
         true => vec!["/baton/baton"],
@@ -111,7 +112,7 @@ fn small_resources() -> ResourceRequirements {
     resources(&Resources { requests: amounts("50m", "64Mi").into(), limits: amounts("1", "512Mi").into() })
 }
 
-/// Returns the resources of a container with `mysqld` whose spec names none.
+/// Returns the resources of a `mysqld` container if the spec sets none.
 pub(crate) fn default_resources() -> Resources {
     let requests =
         [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));

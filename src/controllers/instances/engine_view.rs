@@ -1,4 +1,4 @@
-//! Reduces the engine's state to what the planner needs. Performs no IO.
+//! Reduces the failover engine's view of the servers to what the instance planner needs. Performs no IO.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -24,17 +24,19 @@ use crate::{
 
 /// Lag up to which a replica counts as caught up, in seconds.
 const LAG_S: u64 = 5;
-/// Minimum age of the primary's GTID set that a replica must have received, in milliseconds. It exceeds the probe interval.
+/// Minimum age of the primary's `gtid_executed` that a replica must have received to count as caught up, in
+/// milliseconds. It exceeds the probe interval.
 const MARK_AGE_MS: u64 = 1500;
-/// Errors of a receiver whose source cannot send what it needs.
+/// Errors of a receiver thread whose source cannot send the binary logs that the replica needs.
 const FATAL_FROM_SOURCE: [u32; 2] = [1236, 13114];
 
-/// Recent GTID sets of the primary. `Seconds_Behind_Source` alone is 0 while a receiver is far behind.
+/// Recent samples of the primary's `gtid_executed`, for measuring lag. `Seconds_Behind_Source` is not enough, because
+/// it can be 0 while the receiver thread is far behind.
 #[derive(Debug, Default)]
 pub(crate) struct Marks(VecDeque<(Mono, GtidSet)>);
 
 impl Marks {
-    /// Notes the primary's current set, and returns an earlier one.
+    /// Samples the primary's `gtid_executed`. Returns the previous sample, or an empty set if there is none.
     fn advance(&mut self, primary: &Observation) -> GtidSet {
         self.0.retain(|(_, set)| primary.executed.contains(set));
         if self.0.back().is_none_or(|(at, _)| primary.at.since_ms(*at) >= MARK_AGE_MS) {
@@ -70,7 +72,8 @@ impl EngineView {
             || self.state.view.as_ref().is_some_and(|view| view.recovering.is_some())
     }
 
-    /// Returns the cluster as a whole. The servers in `terminating` are about to shut down.
+    /// Returns the primary, the running recoveries and the clone donors. The servers in `terminating` are about to shut
+    /// down, so they count neither as semi-sync replicas nor as donor replicas.
     pub(crate) fn engine(&self, terminating: &BTreeSet<&ServerAddr>, quarantined: &[QuarantineStatus]) -> Engine {
         let servers = self.state.snapshot.servers.iter().filter(|(addr, _)| !terminating.contains(addr));
         let responding: Vec<_> = servers.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
@@ -159,8 +162,8 @@ impl EngineView {
         self.channel(seen).is_some_and(applies) && seen.total().contains(&self.mark) && !self.is_stale(seen)
     }
 
-    /// Checks whether a replica lacks transactions that the primary cannot send. It may still be connected, because the
-    /// primary checks that only when a replica connects.
+    /// Checks whether a replica lacks transactions in the primary's `gtid_purged`. The replica may still be connected,
+    /// because the primary checks for such transactions only when a replica connects.
     fn is_stale(&self, seen: &Observation) -> bool {
         self.primary().is_some_and(|(_, primary)| !seen.total().contains(&primary.purged))
     }
@@ -177,14 +180,15 @@ impl EngineView {
     }
 
     fn is_redundant(&self, state: &ServerState, seen: &Observation) -> bool {
-        // A replica can receive the primary's own transactions before the primary shows them.
+        // A replica can receive a transaction with the primary's UUID before it is in the primary's `gtid_executed`.
         let covered = |(_, primary): (_, &Observation)| {
             primary.not_originated(&seen.total().subtract(&primary.executed)).is_empty()
         };
         seen.settings.super_read_only && state.errant_since.is_some() && self.primary().is_some_and(covered)
     }
 
-    /// Checks whether a server reports a possible loss of its relay log that no longer matters.
+    /// Checks whether a server that may have lost part of its relay log is complete again: it is the writable primary,
+    /// or a replica that has caught up.
     fn has_recovered(&self, state: &ServerState, seen: &Observation, primary: bool) -> bool {
         let whole = if primary { seen.settings.writable() } else { state.forgot.is_none() && self.is_caught_up(seen) };
         seen.setup.relay_log_in_doubt && whole

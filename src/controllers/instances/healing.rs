@@ -1,5 +1,6 @@
-//! Ends the failover cooldown once the cluster has healed. The cooldown guards against an unstable network, which a
-//! complete and steady cluster disproves. It would otherwise leave the cluster unprotected against the loss of a node.
+//! Ends the failover cooldown early once all instances have worked for a while. The cooldown guards against an unstable
+//! network, and a complete, steady cluster shows that the network is stable. A longer cooldown would only leave the
+//! cluster unprotected against the loss of a node.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::{
     k8s::deadline::{CallError, call},
 };
 
-/// Time for which every instance must have worked.
+/// Time for which every instance must have worked before the cooldown ends.
 const STEADY: Duration = Duration::from_secs(30);
 
 /// The epoch, and the time since which every instance has worked in it.
@@ -27,7 +28,7 @@ const STEADY: Duration = Duration::from_secs(30);
 pub(super) struct Healing(Option<(Option<i64>, Instant)>);
 
 impl Healing {
-    /// Annotates the records of the failovers from which the cluster has healed.
+    /// Ends the cooldown by annotating the past `MysqlFailover`s, once the cluster has been healthy for `STEADY`.
     pub(super) async fn advance(&mut self, executor: &Executor<'_>) -> Result<(), CallError> {
         let (state, epoch) = (executor.state, executor.cluster.status.epoch);
         let working = state.instances.iter().filter(|instance| Instance::works(instance)).count();

@@ -69,7 +69,7 @@ impl Managers {
         body: String,
         timeout: Duration,
     ) -> Result<T, String> {
-        // An error means that the provider is already installed.
+        // An error means that rustls already has a default crypto provider.
         drop(rustls::crypto::ring::default_provider().install_default());
         let ip = server.host().parse().map_err(|_| format!("{server} is not the address of a pod"))?;
         let client = reqwest::Client::builder()

@@ -1,6 +1,6 @@
-//! Turns the instances of a cluster into servers for the engine.
+//! Determines which instance pods the failover engine monitors as servers of the cluster.
 //!
-//! The status decides which pods are servers, not their labels. Only the operator writes it, and one write can admit
+//! `status.instances` decides this, not the pods' labels. Only the operator writes the status, and one write can admit
 //! several instances at once.
 
 use std::collections::BTreeMap;
@@ -69,8 +69,9 @@ pub(crate) fn servers<'a>(
     pods.into_iter().filter_map(server).collect()
 }
 
-/// Checks whether a new `MysqlCluster` may have found claims whose servers have not started. One of them may be the
-/// primary, and without it the engine could take a stale outside server for the primary.
+/// Checks whether a recreated `MysqlCluster` may have PersistentVolumeClaims of its predecessor whose servers have not
+/// started yet. One of those servers may be the primary. Without it, the engine could take a stale server that Baton
+/// does not run for the primary.
 fn awaits_found_claims(cluster: &MysqlCluster) -> bool {
     let waits = |instance: &InstanceStatus| instance.membership == Membership::Pending && instance.version.is_some();
     let unknown = cluster.status.as_ref().is_none_or(|status| {
@@ -79,7 +80,7 @@ fn awaits_found_claims(cluster: &MysqlCluster) -> bool {
     unknown && cluster.spec.instances.as_ref().is_some_and(|spec| !spec.stopped)
 }
 
-/// Returns why the engine must not run, if it would not see the servers that have the cluster's data.
+/// Returns the reason why the engine must not run yet: it would not see the servers that have the cluster's data.
 pub(crate) fn without_servers(cluster: &MysqlCluster) -> Option<Problem> {
     let waits = match cluster.spec.has_only_instances() {
         true => members(cluster).next().is_none(),
@@ -101,8 +102,9 @@ pub(crate) fn problem(cluster: &MysqlCluster) -> Option<Problem> {
     Some(Problem { category: problem.reason.clone(), message: problem.message.clone() })
 }
 
-/// Returns the promotion rule for instances that stand beside other servers. A failover prefers the side that has the
-/// primary, because clients may not reach the other one.
+/// Returns the promotion rule for the instances of a cluster that also has servers which Baton does not run. A failover
+/// prefers an instance only if the primary is an instance, because clients may be unable to reach the other group of
+/// servers.
 pub(crate) fn adoption_rule(cluster: &MysqlCluster) -> Option<(RuleMatch, PromotionRule)> {
     cluster.spec.instances.as_ref().filter(|_| !cluster.spec.has_only_instances())?;
     let moved = members(cluster).any(|instance| instance.role.as_deref() == Some(PRIMARY));

@@ -1,4 +1,4 @@
-//! Watches the nodes, and decides which of them admit a cluster's pods.
+//! Watches the Kubernetes nodes, and decides which of them a cluster's pods can be scheduled on.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,8 @@ pub(super) const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
 const DRAIN_TAINTS: [&str; 3] =
     ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
 
-/// The Kubernetes nodes, and those that run the operator. Each field is empty until its watch has received the first list.
+/// The Kubernetes nodes, and those that run the operator. Each field is empty until its watch has received the first
+/// list.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Listed {
     pub(super) all: Arc<Vec<Node>>,
@@ -70,14 +71,15 @@ fn required_terms(pod: &PodSpec) -> &[NodeSelectorTerm] {
     required.map_or(&[], |required| &required.node_selector_terms)
 }
 
-/// Checks whether the user's settings name an architecture. Baton then leaves the choice to them.
+/// Checks whether the PodTemplate selects nodes by CPU architecture. Baton then adds no such selector of its own.
 fn chooses_architecture(pod: &PodSpec) -> bool {
     let mut required = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten());
     pod.node_selector.as_ref().is_some_and(|selector| selector.contains_key(LABEL_ARCHITECTURE))
         || required.any(|requirement| requirement.key == LABEL_ARCHITECTURE)
 }
 
-/// Evaluates the node selector and the required node affinity. The scheduler has the last word on rarer operators.
+/// Evaluates the node selector and the required node affinity. `Gt` and `Lt` are treated as `Exists`, which leaves the
+/// comparison to the scheduler.
 fn selects(pod: &PodSpec, labels: &BTreeMap<String, String>) -> bool {
     let meets = |requirement: &NodeSelectorRequirement| {
         let value = labels.get(&requirement.key);

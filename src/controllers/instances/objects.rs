@@ -1,4 +1,4 @@
-//! Builds the claims, the headless Service and the PodDisruptionBudget of a cluster. Performs no IO.
+//! Builds the PersistentVolumeClaims, the headless Service and the PodDisruptionBudget of a cluster. Performs no IO.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(super) const ANNOTATION_RETAINED: &str = "mysql.baton.dev/retained";
 pub(super) const ANNOTATION_CLASS: &str = "mysql.baton.dev/storage-class";
 /// Annotation on a retained claim: the time after which Baton deletes it.
 pub(super) const ANNOTATION_DELETE_AFTER: &str = "mysql.baton.dev/delete-after";
-/// Annotation on a claim: the size in bytes that Baton has requested. A larger request is a user's.
+/// Annotation on a claim: the size in bytes that Baton has requested. If the claim requests more, a user enlarged it.
 pub(super) const ANNOTATION_SIZE: &str = "mysql.baton.dev/size";
 /// Annotation on a claim: the node on which its instance last had a pod.
 pub(super) const ANNOTATION_NODE: &str = "mysql.baton.dev/node";
@@ -67,7 +67,8 @@ pub(super) fn metadata(cluster: &Cluster, name: &str) -> ObjectMeta {
     }
 }
 
-/// Returns the owners of a claim or a Secret: those in `present`, with the cluster only if its data is deleted with it.
+/// Returns the owner references of a claim or a Secret. Other owners in `present` stay. The `MysqlCluster` is an owner
+/// only if `storage.whenDeleted` is `Delete`.
 pub(super) fn data_owners(cluster: &Cluster, present: &[OwnerReference]) -> Vec<OwnerReference> {
     let ours = owned_by(&cluster.key, &cluster.uid);
     let others = present.iter().filter(|owner| owner.kind != ours.kind || owner.name != ours.name).cloned();
@@ -75,7 +76,8 @@ pub(super) fn data_owners(cluster: &Cluster, present: &[OwnerReference]) -> Vec<
     others.into_iter().chain((cluster.spec.storage.when_deleted == WhenDeleted::Delete).then_some(ours)).collect()
 }
 
-/// Builds a claim of `bytes`, of which the spec accounts for at most `limit`.
+/// Builds a PersistentVolumeClaim that requests `bytes`. [`ANNOTATION_SIZE`] records at most `limit`, the largest size
+/// in the spec, so that the rest counts as a user's enlargement.
 pub(super) fn claim(cluster: &Cluster, number: u32, bytes: u64, limit: u64) -> PersistentVolumeClaim {
     let (name, class) = (cluster.instance_name(number), cluster.spec.storage.class_name.clone());
     let mut metadata = metadata(cluster, &name);
@@ -112,11 +114,12 @@ pub(super) fn instances_service(cluster: &Cluster) -> Service {
     }
 }
 
-/// Returns the number of pods that must stay ready. One may be evicted at a time. If writes need every instance, none may:
-/// Baton then replaces an instance whose node is drained, provided that it sees the nodes.
+/// Returns `minAvailable` of the PodDisruptionBudget, which allows one eviction at a time. It allows none if commits
+/// need every instance and the operator may read nodes. Baton then replaces an instance whose node is drained.
 pub(super) fn min_available(cluster: &Cluster) -> i32 {
     let (count, instances) = (cluster.spec.count as usize, &cluster.status.instances);
-    // A replica is ready as soon as it replicates, but commits rely only on members.
+    // A joining or leaving replica is ready as soon as it replicates, but commits rely only on members. Its pod must
+    // not allow a further eviction.
     let others = instances.iter().filter(|it| matches!(it.membership, Membership::Joining | Membership::Leaving));
     let available = match cluster.sees_nodes && cluster.needs_every_instance() {
         true => count.max(instances.len()),
@@ -125,7 +128,7 @@ pub(super) fn min_available(cluster: &Cluster) -> i32 {
     i32::try_from(available).unwrap_or_default()
 }
 
-/// Builds the budget. A pod that is not ready never holds up a drain.
+/// Builds the PodDisruptionBudget. A pod that is not ready never blocks a drain.
 pub(super) fn disruption_budget(cluster: &Cluster, selector: Option<LabelSelector>) -> PodDisruptionBudget {
     let spec = PodDisruptionBudgetSpec {
         min_available: Some(IntOrString::Int(min_available(cluster))),

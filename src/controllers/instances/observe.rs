@@ -33,7 +33,7 @@ use crate::{
 pub(super) const MESSAGE_MAX: usize = 512;
 /// Exit code of a container that got `SIGKILL`.
 const KILLED: i32 = 137;
-/// Time for which the pod of a check may wait for a node, which an autoscaler may be adding.
+/// Time for which the pod that checks an image may be unschedulable, because an autoscaler may be adding a node.
 const SCHEDULING: SignedDuration = SignedDuration::from_mins(15);
 
 /// An object with its UID, which is the precondition for deleting it.
@@ -44,13 +44,13 @@ pub(super) struct Found<T> {
     pub(super) state: T,
 }
 
-/// The scheduler's and the kubelet's work on a pod.
+/// The scheduling and startup state of a pod.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scheduling {
     pub(super) node: Option<String>,
     /// Whether no container has started yet.
     pub(super) pending: bool,
-    /// Whether the scheduler waits for a claim that binds without it.
+    /// Whether the pod is unschedulable because a claim with `volumeBindingMode: Immediate` is not bound.
     pub(super) waits_for_claim: bool,
     pub(super) created: Option<Timestamp>,
 }
@@ -66,7 +66,7 @@ pub(super) struct Observed {
     /// The role label of each pod that has one.
     pub(super) roles: BTreeMap<u32, String>,
     pub(super) scheduling: BTreeMap<u32, Scheduling>,
-    /// Instances whose pods were restored from a backup, and have no owner.
+    /// Instances whose pods Velero has restored without an owner reference.
     pub(super) orphans: Vec<u32>,
 }
 
@@ -122,7 +122,8 @@ impl Observed {
         match listed {
             Listed::Check(check) => self.checks.push(check),
             Listed::Instance { number, mut pod, scheduling, role, outdated, owned } => {
-                // A pod that keeps its file system from being expanded is replaced like one of an earlier revision.
+                // The file system is expanded only when a new pod mounts it. An empty hash makes the planner replace
+                // the pod, as it does one of an earlier revision.
                 let awaits_mount = self.claims.get(&number).and_then(|claim| claim.state.awaits_mount);
                 if awaits_mount.is_some() && scheduling.created < awaits_mount {
                     pod.state.hash.clear();
@@ -162,7 +163,7 @@ fn scheduling(pod: &Pod) -> Scheduling {
     }
 }
 
-/// Checks whether the program has disappeared from the volume. Only a new pod installs it again.
+/// Checks whether the `baton` binary has disappeared from the volume. Only a new pod installs it again.
 fn lacks_program(container: &ContainerStatus) -> bool {
     let ends = [&container.state, &container.last_state].into_iter().flatten().filter_map(|it| it.terminated.as_ref());
     let mut messages = ends.filter_map(|end| end.message.as_ref());
@@ -215,7 +216,7 @@ fn container_problem(container: &ContainerStatus) -> Option<Problem> {
                 container.name
             ),
         )),
-        // The log says nothing about the cause.
+        // The log of a killed container says nothing about the cause, so it is not quoted.
         _ if last.is_some_and(|last| last.exit_code == KILLED) => Some(Problem::new(
             Cause::ContainerFailed,
             format!("container {} was killed with SIGKILL, and the kubelet will start it again", container.name),
@@ -227,7 +228,8 @@ fn container_problem(container: &ContainerStatus) -> Option<Problem> {
     }
 }
 
-/// Returns the last lines of a termination message that fit into a problem. It is often a log, which ends with the cause.
+/// Returns the last lines of a termination message, up to `MESSAGE_MAX` bytes. The message is often a log, which ends
+/// with the cause.
 fn last_lines(message: &str) -> &str {
     let mut rest = message.trim();
     while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > MESSAGE_MAX) {

@@ -1,4 +1,5 @@
-//! Watches on which nodes the operator's own pods run. A failover needs one that survives the primary's node.
+//! Watches which nodes run the operator's own pods. A failover needs an operator pod that survives the loss of the
+//! primary's node.
 
 use std::{collections::BTreeSet, convert::Infallible, future::pending, time::Duration};
 
@@ -15,7 +16,8 @@ const SELECTOR_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io
 /// Pause after a failure to read the operator's own pod.
 const RETRY: Duration = Duration::from_secs(60);
 
-/// Keeps the operator's nodes in `listed` up to date. They stay unknown without `api`, or if `own` is no pod of the chart.
+/// Keeps `listed.operators` up to date. It stays empty without `api`, or if the pod `own` is missing or lacks the Helm
+/// chart's labels.
 pub(super) async fn watch(api: Option<Api<Pod>>, own: &str, listed: &watch::Sender<Listed>) -> Infallible {
     if let Some(api) = api
         && let Some(selector) = selector(&api, own).await

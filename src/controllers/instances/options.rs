@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn large_integers_survive_being_stored_as_floats() {
-        // The first two are what the API server returns for the second column.
+        // In the first two rows, `stored` is what the API server returns for `written`.
         for (stored, written) in [
             ("18446744073709552000", "18446744073709551615"),
             ("18446744073709548000", "18446744073709547520"),

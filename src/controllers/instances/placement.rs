@@ -1,4 +1,4 @@
-//! Assembles the planner's knowledge of the nodes, and paces the attempts to spread the instances.
+//! Collects the planner's inputs about nodes, and paces the attempts to spread the instances over nodes and zones.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -20,14 +20,15 @@ use crate::{
     k8s::conditions::DesiredCondition,
 };
 
-/// Time for which a better node must have been available, so that a series of drains is not disturbed.
+/// Time for which a better node must have been available before Baton moves an instance, so that the move does not
+/// disturb a series of drains.
 const SETTLE: Duration = Duration::from_secs(30);
 /// Time from the start of a failed attempt to the next one, if a further node has become available.
 const RETRY: Duration = Duration::from_secs(600);
-/// The same with the same nodes, on which resources may have been freed.
+/// Replaces `RETRY` if no further node has become available. Resources may have been freed on the same nodes.
 const RETRY_UNCHANGED: Duration = Duration::from_secs(6 * 3600);
 
-/// The scheduler's words, in its various versions, for a node on which a pod's volume cannot be used.
+/// Phrases with which different versions of the scheduler reject a node on which a pod's volume cannot be used.
 const VOLUME_CONFLICTS: [&str; 3] =
     ["PersistentVolume's node affinity", "volume node affinity conflict", "no available volume zone"];
 
@@ -57,7 +58,7 @@ impl Spreading {
             operators: listed.operators.clone(),
             ..Nodes::default()
         };
-        // With the user's own rules, Baton cannot know which nodes are better.
+        // If the PodTemplate has its own pod affinity or anti-affinity, Baton cannot know which nodes are better.
         let own_rules = pod.affinity.is_some_and(|it| it.pod_anti_affinity.is_some() || it.pod_affinity.is_some());
         if !own_rules && state.instances.iter().all(Instance::works) {
             self.advance(nodes_to_spread_to(state, &nodes));
@@ -75,7 +76,7 @@ impl Spreading {
         }
     }
 
-    /// Notes what a plan has tried.
+    /// Records which instance a plan has tried to reschedule, and whether the attempt to spread has failed.
     pub(super) fn note(&mut self, plan: &Plan) {
         self.sent_back.extend(plan.sent_back);
         self.failed |= plan.spreading_failed;
@@ -92,7 +93,7 @@ fn placement(observed: &Observed, number: u32) -> Placement {
     let claim = observed.claims.get(&number).map(|claim| &claim.state);
     let pod = observed.scheduling.get(&number).cloned().unwrap_or_default();
     let selected = claim.and_then(|claim| claim.selected_node.clone());
-    // No provisioner has been asked for such a claim, so its StorageClass does not exist or has no free volume.
+    // If no provisioner was asked for an unbound claim, its StorageClass does not exist or has no free volume.
     let unserved = pod.waits_for_claim && claim.is_some_and(|claim| !claim.provisioning);
     let refusal = observed.pods.get(&number).and_then(|pod| pod.state.problem.as_ref());
     Placement {
@@ -104,7 +105,8 @@ fn placement(observed: &Observed, number: u32) -> Placement {
     }
 }
 
-/// Returns the conditions about the loss of a node and of a zone. Baton does not know where other servers run.
+/// Returns the conditions `SurvivesNodeLoss` and `SurvivesZoneLoss`. Returns none if the cluster has servers that Baton
+/// does not run, because their nodes are unknown.
 pub(super) fn conditions(state: &State, nodes: &Nodes) -> Vec<DesiredCondition> {
     let condition = |(type_, domain)| {
         let verdict = predict(state, nodes, domain);
@@ -119,7 +121,8 @@ pub(super) fn conditions(state: &State, nodes: &Nodes) -> Vec<DesiredCondition> 
     all.into_iter().filter(|_| state.spec.standalone).map(condition).collect()
 }
 
-/// Returns, for `node` and `zone`, 1 if the conditions say that writes depend on one that instances share.
+/// Returns the metric values for `node` and `zone`: 1 if the loss of one is unsafe because instances or the operator
+/// share it, otherwise 0. A condition that is `Unknown` has no value.
 pub(super) fn crowded(conditions: &[Condition]) -> Vec<(&'static str, u64)> {
     let value = |(type_, domain): (&str, &'static str)| {
         let condition = conditions.iter().find(|it| it.type_ == type_ && it.status != Truth::Unknown.as_str())?;

@@ -61,7 +61,7 @@ impl<'a> PodBuilder<'a> {
     }
 
     /// Builds the pod of an instance. It has no liveness or startup probe, because crash recovery, a clone and an
-    /// upgrade take as long as they take.
+    /// upgrade have no time limit.
     pub(super) fn instance(&self, number: u32) -> Pod {
         let (name, cluster) = (self.cluster.instance_name(number), &self.cluster.key.name);
         let mut metadata = self.metadata(objects::metadata(self.cluster, &name));
@@ -145,7 +145,8 @@ impl<'a> PodBuilder<'a> {
         spec
     }
 
-    /// Prefers a zone and a node that no other instance runs in. One that is being removed does not count.
+    /// Builds the anti-affinity that prefers a zone and a node without another instance. Instances that are being
+    /// removed do not count.
     fn spread(&self) -> PodAntiAffinity {
         let staying = self.cluster.status.instances.iter().filter(|it| it.membership != Membership::Leaving);
         let staying: Vec<_> = staying.map(|instance| instance.name.clone()).collect();

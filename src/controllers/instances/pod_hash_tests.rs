@@ -1,5 +1,5 @@
-//! Checks that the pod hash covers exactly the fields of `spec.instances` that change a pod. With a field too few, an edit
-//! would never reach the servers. With one too many, an edit would restart them for nothing.
+//! Checks that the pod hash covers exactly the fields of `spec.instances` that change a pod. If the hash missed a
+//! field, an edit would never reach the servers. If it covered another, an edit would restart them for nothing.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ fn leaves(schema: &Value) -> Vec<String> {
     schema["properties"].as_object().into_iter().flatten().flat_map(below).collect()
 }
 
-/// Returns the revision and the pod for a spec. The pod lacks its hash, and the options, which change at run time.
+/// Returns the revision and the pod for a spec. Removes the pod's hash and its MySQL options, which change at run time.
 fn build(instances: &Value) -> (RevisionStatus, Value) {
     let cluster = cluster(instances);
     let template = json!({ "spec": { "containers": [], "nodeSelector": { "disk": "ssd" } } });

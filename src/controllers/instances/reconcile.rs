@@ -57,14 +57,14 @@ use crate::{
 
 /// Time to the next reconciliation while work is in progress.
 const BUSY: Duration = Duration::from_millis(500);
-/// The same while a problem blocks the work.
+/// Time to the next reconciliation while a problem blocks the work.
 const BLOCKED: Duration = Duration::from_secs(3);
-/// The same while there is nothing to do. Changes of the cluster and of its pods trigger one at once.
+/// Time to the next reconciliation while idle. A change of the cluster or of its pods triggers one at once.
 const IDLE: Duration = Duration::from_secs(10);
-/// Time for which the status is not written after the primary was lost or a recovery began. The recovery writes the same
-/// object by compare-and-swap, and a conflict would delay it.
+/// Time for which the status is not written after the primary was lost or a recovery began. The recovery writes the
+/// same object by compare-and-swap, and a conflict would delay it.
 const RECOVERY_HOLD: Duration = Duration::from_secs(2);
-/// Time after which failures that should have passed are reported in the status.
+/// Time after which a transient failure that keeps recurring is reported in the status.
 const TRANSIENT_LIMIT: Duration = Duration::from_secs(30);
 /// Interval at which a running restore gets the current credentials.
 const RENEWAL: Duration = Duration::from_secs(5);
@@ -90,7 +90,7 @@ pub(super) struct InstanceController {
     nodes: Option<watch::Receiver<Listed>>,
     spreading: Spreading,
     healing: Healing,
-    /// The API server's refusal to label the pods, which blocks nothing.
+    /// The API server's 403 error for the pods' role labels. It is only a warning in the status.
     label_refusal: Option<String>,
     /// The warnings about the spec that this process has emitted and that still apply.
     warnings: Vec<String>,
@@ -221,7 +221,7 @@ impl InstanceController {
             Err(_) => target,
         };
         let reports = state::reports(&support.managers, &cluster, &observed).await;
-        // The engine is read last, because a manager that does not respond delays its report.
+        // Read the engine's state last. An unresponsive instance manager delays `reports`, which would make it stale.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
         let state = Sources {
@@ -289,7 +289,8 @@ impl InstanceController {
         }
         let pod = PodBuilder::new(cluster, settings, target)?.instance(cluster.rollout.last_number);
         let api = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
-        // Nothing may keep the reconciliation from recreating a pod of an earlier revision.
+        // Even a transient failure only rejects the new revision. The reconciliation must continue, so that it can
+        // recreate a pod of an earlier revision.
         admission::check(&api, &pod).await.map_err(|failure| match failure {
             Failure::Lasting(problem) => problem,
             Failure::Transient(error) => Problem::new(Cause::RequestRejected, error),
@@ -328,7 +329,8 @@ impl InstanceController {
         result.and(Box::pin(executor.clean_up()).await)
     }
 
-    /// Labels the pods, starts repairs, purges binary logs and updates the accounts. A failure of one does not skip the other.
+    /// Labels the pods, starts repairs, purges binary logs and updates the accounts. If one of these fails, the others
+    /// still run.
     async fn maintain(
         &mut self,
         executor: &Executor<'_>,
@@ -347,7 +349,7 @@ impl InstanceController {
                 tracing::debug!(cluster = %self.key, %error, "failed to renew the credentials of the restore");
             }
         }
-        // A recovery may be waiting for a server on which Baton cannot log in.
+        // Repairs also run during a recovery, which may be waiting for a server on which Baton cannot log in.
         Box::pin(self.repairs.request(executor)).await;
         if executor.state.spec.paused || view.is_some_and(EngineView::is_recovering) {
             return Ok(());
@@ -364,14 +366,14 @@ impl InstanceController {
 
     async fn engine_view(&mut self) -> Result<Option<EngineView>, Failure> {
         let Some(handle) = self.shared.registry.handle(&self.key) else { return Ok(None) };
-        // Without pods there is nothing to probe, and the pods must still be created.
+        // A cluster without pods has no probe results. The reconciliation must continue, to create the pods.
         let state = handle.query().await.filter(|state| state.view.is_some() || state.snapshot.servers.is_empty());
         let state =
             state.ok_or_else(|| Failure::Transient("the cluster's task has not probed the servers".to_owned()))?;
         Ok(Some(EngineView::new(state, &mut self.marks)))
     }
 
-    /// Checks whether a failover may be starting or running, which nothing here may delay.
+    /// Checks whether to skip this reconciliation, because a failover may be starting. See `RECOVERY_HOLD`.
     fn holds_back(&mut self, view: Option<&EngineView>) -> bool {
         let disturbed = view.is_some_and(|view| view.is_recovering() || view.primary().is_none());
         self.disturbed_since = disturbed.then(|| self.disturbed_since.unwrap_or_else(Instant::now));
@@ -414,7 +416,7 @@ impl InstanceController {
         Ok(stored_cluster::write_status(&self.shared.low_priority_client, metadata, status).await?)
     }
 
-    /// Clears the status after `spec.instances` was removed. The CRD allows that only once the instances are told to stop.
+    /// Clears the status after `spec.instances` was removed. The CRD allows the removal only once `stopped` is true.
     async fn forget(&self, object: MysqlCluster) -> Result<(), Failure> {
         let Some(mut status) = object.status.filter(|status| status.rollout.is_some()) else { return Ok(()) };
         (status.instances, status.rollout) = (Vec::new(), None);

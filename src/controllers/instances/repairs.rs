@@ -1,4 +1,4 @@
-//! Asks the instance managers to undo harmful changes by SQL, and publishes what they have noticed.
+//! Asks the instance managers to undo harmful changes made with SQL, and publishes their notices as Events.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,9 +15,9 @@ use crate::{
     telemetry::event::{Event, instances::InstanceNotice},
 };
 
-/// Minimum time between two rounds.
+/// Minimum time between two repair requests to the instance managers.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Age up to which a new leader publishes a notice, which the last leader may have missed, in microseconds.
+/// Maximum age of a notice that a new leader publishes, in microseconds. The previous leader may have missed it.
 const NOTICE_AGE_US: i64 = 30_000_000;
 
 /// The repairs of one cluster.
@@ -29,7 +29,8 @@ pub(super) struct Repairs {
 }
 
 impl Repairs {
-    /// Starts a round on each running instance, if it is time to. A manager that does not respond is reported elsewhere.
+    /// Sends a repair request to each running instance, at most once per `INTERVAL`. A failure is only logged, because
+    /// the planner reports an instance manager that does not respond.
     pub(super) async fn request(&mut self, executor: &Executor<'_>) {
         let state = executor.state;
         let due = self.requested_at.is_none_or(|at| at.elapsed() >= INTERVAL);
@@ -90,7 +91,7 @@ fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>)
     }
 }
 
-/// Returns the managers' warnings, and a warning if binary logs cannot be kept for the stated time.
+/// Returns the instance managers' warnings, and a warning for each volume that is too full for `keepBinaryLogs`.
 pub(super) fn risks(cluster: &Cluster, state: &State) -> Vec<String> {
     let of_instance = |instance: &Instance| {
         let report = instance.report.clone().unwrap_or_default();

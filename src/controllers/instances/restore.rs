@@ -1,5 +1,5 @@
-//! The controller's part of `spec.restore` and `spec.backup.autoRestore`: the request to the first instance, its access to
-//! the repository, and the outcome in the status.
+//! Implements `spec.restore` and `spec.backup.autoRestore` in the operator: sends the restore request to the first
+//! instance, gives its pod access to the repository, and records the outcome in `status.restore`.
 
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::{Api, ResourceExt, core::ObjectMeta};
@@ -38,7 +38,7 @@ pub(super) const ANNOTATION_HASH: &str = "mysql.baton.dev/restore-hash";
 /// Maximum length of the GTID set and of the message in the status, in bytes.
 const GTIDS_MAX: usize = 16 * 1024;
 const MESSAGE_MAX: usize = 4096;
-/// Start of each note in the message.
+/// Prefix of each warning in `status.restore.message`.
 const WARNING: &str = "; warning: ";
 
 /// The restore from which a cluster gets its data.
@@ -51,6 +51,7 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
+    /// Returns the restore that `spec.restore` requests, or that `autoRestore` requests for a cluster without data.
     /// `spec` is the cluster's spec as JSON.
     pub(super) fn of(cluster: &MysqlCluster, spec: &Value, status: &MysqlClusterStatus) -> Option<Self> {
         if let Some(restore) = &cluster.spec.restore {
@@ -92,7 +93,7 @@ impl Wanted {
     }
 }
 
-/// Sends the current credentials to the instance that is restoring. They may expire before it has finished.
+/// Sends the repository's current credentials to the restoring instance, whose copy may expire during the restore.
 pub(super) async fn renew(executor: &Executor<'_>) -> Result<(), Failure> {
     let restores = |instance: &&Instance| instance.report.as_ref().is_some_and(|report| report.restoring.is_some());
     let Some((instance, wanted)) = executor.state.instances.iter().find(restores).zip(pending(executor.cluster)) else {
@@ -101,12 +102,13 @@ pub(super) async fn renew(executor: &Executor<'_>) -> Result<(), Failure> {
     executor.send(instance.number, RENEW, &wanted.settings(&executor.api()).await?).await
 }
 
-/// Returns the restore until it has an outcome.
+/// Returns the requested restore, or `None` once `status.restore` records its outcome.
 fn pending(cluster: &Cluster) -> Option<&Wanted> {
     cluster.restore.as_ref().filter(|_| cluster.status.restore.is_none())
 }
 
-/// Gives the pod that will restore the data access to the repository, and marks it. Later pods get neither.
+/// Gives the first instance's pod access to the repository and the annotation [`ANNOTATION_HASH`]. A pod that is
+/// created after the restore gets neither.
 pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
     let is_first = cluster.status.instances.first().is_some_and(|first| first.name == instance);
     if let Some(wanted) = pending(cluster).filter(|_| is_first) {
@@ -115,7 +117,8 @@ pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut Obje
     }
 }
 
-/// Checks whether a pod with this hash must be replaced, because it may be restoring to a target that the spec no longer has.
+/// Checks whether a pod whose [`ANNOTATION_HASH`] is `hash` must be replaced, because it may be restoring to a target
+/// that the spec no longer has.
 pub(super) fn is_outdated(cluster: &Cluster, hash: &str) -> bool {
     pending(cluster).is_some_and(|wanted| wanted.hash() != hash)
 }
@@ -129,7 +132,7 @@ pub(super) fn progress(state: &State) -> Option<String> {
         .find_map(|instance| Some(format!("restoring {}: {}", state.name_of(instance), step(instance)?)))
 }
 
-/// Returns the outcome, which never changes once there is one.
+/// Returns `status.restore`, which is `None` until the restore has an outcome and never changes afterward.
 pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> {
     let Some(wanted) = pending(cluster) else { return cluster.status.restore.clone() };
     let skipped = |why: &str| {

@@ -13,15 +13,16 @@ use crate::{
     },
 };
 
-/// Time for which a claim without confirmed commits of its own is kept.
+/// Time for which a claim is kept if it cannot have the only copy of a confirmed commit.
 const KEEP: SignedDuration = SignedDuration::from_hours(7 * 24);
-/// Maximum number of such claims.
+/// Maximum number of retained claims that have an expiry time.
 const EXPIRING_MAX: usize = 2;
-/// Time by which a failover can precede the report of its fault.
+/// Time by which a failover can begin before the status records the fault of the instance that caused it.
 const DETECTION: SignedDuration = SignedDuration::from_secs(60);
 
-/// Returns the time at which an instance's claim may be deleted, or `None` if it may have the only copy of a confirmed
-/// commit. That is excluded only if commits wait for a replica, and every change of the primary has kept them.
+/// Returns the time at which an instance's claim may be deleted, or `None` if the claim may have the only copy of a
+/// confirmed commit. That is ruled out only if commits wait for a semi-sync ACK, and no failover or switchover has lost
+/// a confirmed commit.
 pub(super) fn expiry(
     cluster: &Cluster,
     state: &State,
@@ -48,7 +49,7 @@ fn lost_nothing(record: &Recovery) -> bool {
     !record.phase.promoted() || planned && complete || doubt_of_record(record).is_none()
 }
 
-/// Checks that each epoch has its record, back to one that began before the instance's fault.
+/// Checks that each epoch has its `MysqlFailover`, back to one that began before the instance's fault.
 fn covers_fault(cluster: &Cluster, instance: &Instance, records: &[MysqlFailover], now: Timestamp) -> bool {
     let fault_ms = instance.last_fault.map_or(0, |(_, age_ms)| age_ms.cast_signed());
     let failed_at = now - SignedDuration::from_millis(fault_ms) - DETECTION;
@@ -63,8 +64,8 @@ fn covers_fault(cluster: &Cluster, instance: &Instance, records: &[MysqlFailover
     true
 }
 
-/// Returns the retained claims to delete now. If a quota keeps a new instance from getting its claim, that is all which
-/// expire at all.
+/// Returns the numbers of the retained claims to delete now. If a ResourceQuota keeps a new instance from getting its
+/// claim, returns every claim that has an expiry time.
 pub(super) fn expired(observed: &Observed, quota_exceeded: bool, now: Timestamp) -> Vec<u32> {
     let retained = observed.claims.iter().filter(|(_, it)| it.state.retained.is_some() && !it.state.claim.deleting);
     let mut expiring: Vec<_> = retained.filter_map(|(number, it)| Some((it.state.delete_after?, *number))).collect();

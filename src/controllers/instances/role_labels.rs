@@ -1,4 +1,4 @@
-//! Labels each pod with the role of its server. The label follows a failover after a few seconds, so routing never uses it.
+//! Labels each pod with the role of its server. The label lags a failover by a few seconds, so routing never uses it.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
@@ -22,7 +22,7 @@ fn role(state: &State, instance: &Instance) -> Option<&'static str> {
     }
 }
 
-/// Updates the labels that differ. The primary's comes last, so that no two pods have it.
+/// Updates the role labels that differ. The primary is labeled last, so that two pods never have the role `primary`.
 pub(super) async fn update(executor: &Executor<'_>) -> Result<(), CallError> {
     let (state, observed, api) = (executor.state, executor.observed, executor.api::<Pod>());
     let mut wanted: Vec<_> = state.instances.iter().map(|instance| (instance.number, role(state, instance))).collect();

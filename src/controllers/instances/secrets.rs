@@ -12,7 +12,8 @@ use crate::{
     k8s::deadline::call,
 };
 
-/// Annotation with the time of the last step of a rotation. Some steps wait until the previous one has reached every pod.
+/// Annotation with the time of the last step of a rotation. Some steps wait until the previous one has reached every
+/// pod.
 const ANNOTATION_CHANGED_AT: &str = "mysql.baton.dev/changed-at";
 /// Annotation that identifies the request or the inputs from which the content was made.
 const ANNOTATION_MADE_FOR: &str = "mysql.baton.dev/made-for";
@@ -50,8 +51,8 @@ impl Content {
     }
 }
 
-/// Reads a Secret, lets `change` bring its content up to date, and writes it by compare-and-swap if it differs. A Secret
-/// that Baton did not create is never changed.
+/// Reads a Secret, lets `change` bring its content up to date, and writes it by compare-and-swap if it differs. A
+/// Secret that Baton did not create is never changed.
 pub(super) async fn update(
     api: &Api<Secret>,
     cluster: &Cluster,

@@ -48,7 +48,7 @@ pub(super) struct Cluster {
     /// The object, with the names of its generated Secrets and Services filled in.
     pub(super) object: MysqlCluster,
     pub(super) spec: Instances,
-    /// The other fields of `spec.instances`.
+    /// The fields of `spec.instances` that `Instances` lacks.
     pub(super) additions: InstanceAdditions,
     pub(super) restore: Option<restore::Wanted>,
     pub(super) status: MysqlClusterStatus,
@@ -140,7 +140,7 @@ impl Cluster {
         if pod_template.as_ref().is_some_and(|text| text.len() > TEMPLATE_MAX) {
             return Err(Problem::new(Cause::InvalidSpec, "the PodTemplate is larger than 32 KiB"));
         }
-        // Removing the annotation, as a GitOps tool may do, is no request for a restart.
+        // A GitOps tool may remove the restart annotation. Keep its last value, so that the removal restarts nothing.
         let last = || self.rollout.revisions.last()?.restart.clone();
         let restart =
             self.annotation(names::ANNOTATION_RESTART).map(|text| text.chars().take(128).collect()).or_else(last);

@@ -25,12 +25,14 @@ use crate::{
     },
 };
 
-/// Number after which instances are numbered beside selected pods, whose StatefulSet may have the cluster's name.
+/// Instance numbers start above this in a cluster with `spec.podSelector`. The selected pods may belong to a
+/// StatefulSet with the cluster's name, whose pod names would collide with those of the instances.
 const AFTER_STATEFUL_SET: u32 = 100;
 /// Maximum number of instances that are considered, so that forged claims cannot exhaust the operator.
 const INSTANCES_MAX: usize = 64;
 
-/// Asks all managers for their reports at once. The pod of a removed instance can stay on a dead node, and is left out.
+/// Asks all instance managers for their reports concurrently. Skips the terminating pod of a removed instance, which
+/// can stay on a dead node.
 pub(super) async fn reports(managers: &Managers, cluster: &Cluster, observed: &Observed) -> BTreeMap<u32, Report> {
     let listed = |name: &String| cluster.status.instances.iter().any(|instance| instance.name == *name);
     let pods = observed.pods.iter().filter(|(_, pod)| !pod.state.deleting || listed(&pod.name));
@@ -49,13 +51,14 @@ pub(super) async fn reports(managers: &Managers, cluster: &Cluster, observed: &O
     reports
 }
 
-/// Returns the address of the instance that has this DNS name. A donor with an IPv6 address is requested by name.
+/// Returns the IP address and port of the instance that has the DNS name `donor`. A clone uses that name if the donor
+/// has an IPv6 address.
 fn address_of(donor: &str, observed: &Observed) -> Option<String> {
     let (name, _) = donor.split_once('.')?;
     Some(observed.pods.values().find(|pod| pod.name == name)?.state.address.as_ref()?.to_string())
 }
 
-/// Returns the pod of an instance. If its volume is gone, that is its problem, whatever the scheduler says.
+/// Returns the pod of an instance. A deleted PersistentVolume is reported instead of any other problem of the pod.
 fn pod_state(observed: &Observed, number: u32) -> Option<Pod> {
     let pod = observed.pods.get(&number)?.state.clone();
     let lost = observed.claims.get(&number).filter(|claim| claim.state.lost);

@@ -158,7 +158,7 @@ fn problem(found: &Problem, stored: Option<&ProblemStatus>, now: Timestamp) -> P
     ProblemStatus { reason, message: cut(&found.message, MESSAGE_MAX).to_owned(), since }
 }
 
-/// Returns the status with a problem that keeps the controller from looking at the instances.
+/// Returns the status with a problem that keeps the controller from observing the instances.
 pub(super) fn blocked(cluster: &Cluster, found: &Problem, now: Timestamp) -> MysqlClusterStatus {
     let rollout = RolloutStatus {
         progress: Some(format!("blocked: {}", found.cause)),
@@ -192,7 +192,7 @@ fn with_rollout(
     before.retain(|condition| !exposure.is_empty() || !EXPOSURE.contains(&condition.type_.as_str()));
     let wanted = [vec![DesiredCondition::new(names::UP_TO_DATE, truth, reason, &message)], exposure].concat();
     let mut conditions = conditions::render(&before, &wanted, cluster.object.metadata.generation, now);
-    // The status writer puts the conditions that it does not own last.
+    // The cluster's `StatusWriter` puts the conditions of other controllers last. Use the same order.
     conditions.rotate_left(wanted.len());
     MysqlClusterStatus { instances, rollout: Some(rollout), conditions, ..cluster.status.clone() }
 }

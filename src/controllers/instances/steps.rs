@@ -50,7 +50,7 @@ use crate::{
 /// Failure of a reconciliation.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// A failure that needs a user, and is reported in the status.
+    /// A failure that a user must fix. It is reported in the status.
     #[error(transparent)]
     Lasting(#[from] Problem),
     /// A failure that a retry is expected to fix.
@@ -125,7 +125,7 @@ impl Executor<'_> {
             Step::SwitchOver(to) => {
                 let request = switchover::request(self.cluster, &self.resources.objects.switchovers, to);
                 match self.create("create the MysqlSwitchover", &request).await {
-                    // The watch has not delivered the object yet.
+                    // An earlier reconciliation created the `MysqlSwitchover`, and the watch has not delivered it yet.
                     Err(error) if error.is_already_exists() => return Ok(()),
                     result => result?,
                 }
@@ -162,7 +162,8 @@ impl Executor<'_> {
         self.update_claims().await
     }
 
-    /// Makes the cluster the owner of its restored pods. A backup tool may still be filling their volumes.
+    /// Makes the cluster the owner of the pods that Velero has restored. They are not recreated, because Velero may
+    /// still be filling their volumes.
     async fn adopt_pods(&self) -> Result<(), Failure> {
         let (api, params) = (self.api::<Pod>(), PatchParams::default());
         for pod in self.observed.orphans.iter().filter_map(|number| self.observed.pods.get(number)) {
@@ -206,7 +207,7 @@ impl Executor<'_> {
         self.patch_claim(number, json!({ "metadata": { "annotations": annotations } })).await
     }
 
-    /// Creates a pod on a node with the architecture of the other instances, because MySQL clones only within one.
+    /// Creates a pod on a node with the CPU architecture of the other instances, which `CLONE INSTANCE` requires.
     async fn create_pod(&self, number: u32) -> Result<(), Failure> {
         let mut pod = self.builder(self.revision(number))?.instance(number);
         if let Some(architecture) = self.nodes.architecture(&self.state.instances) {
@@ -215,14 +216,15 @@ impl Executor<'_> {
         Ok(self.create("create a pod", &pod).await?)
     }
 
-    /// Deletes a pod. If its server works and is to run again, the API server must first admit the next pod.
+    /// Deletes a pod. If its server works and is to run again, the next pod must first pass admission in a dry run.
     async fn delete_pod(&self, number: u32) -> Result<(), Failure> {
         if !self.cluster.spec.stopped && self.instance(number).is_some_and(Instance::works) {
             admission::check(&self.api(), &self.builder(self.revision(number))?.instance(number)).await?;
             self.check_leadership()?;
         }
         self.delete::<Pod, _>(self.observed.pods.get(&number)).await?;
-        // Under a hung kubelet, the server of a removed instance would stay a replica that Baton cannot account for.
+        // A hung kubelet would leave the removed instance's `mysqld` running, as a replica that Baton no longer tracks.
+        // Ask the instance manager to stop it.
         let removed = self.revision(number).is_none() && self.instance(number).is_some_and(|it| it.is(Phase::Running));
         if removed && let Err(error) = self.send(number, protocol::STOP, &()).await {
             tracing::debug!(%error, "failed to stop the server of a removed instance");
@@ -319,7 +321,7 @@ impl Executor<'_> {
         bytes: u64,
         fixed_size: &mut BTreeSet<String>,
     ) -> Result<(), Failure> {
-        // A user may have requested more, and a request cannot shrink.
+        // A user may have enlarged the claim further, and its storage request cannot shrink.
         let request = self.observed.claims.get(&number).map_or(0, |claim| claim.state.request).max(bytes);
         let patch = json!({
             "metadata": { "annotations": { objects::ANNOTATION_SIZE: bytes.to_string() } },

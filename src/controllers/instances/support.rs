@@ -28,10 +28,11 @@ const REFRESH: Duration = Duration::from_secs(9);
 /// The result of bringing the objects up to date.
 pub(super) struct Support {
     pub(super) managers: Managers,
-    /// The generated accounts. `None` while the cluster has other servers, whose accounts are used.
+    /// The generated accounts. `None` while the cluster also has servers that Baton does not run, whose accounts are
+    /// used.
     pub(super) accounts: Option<Generated>,
     pub(super) certificate_expiry_s: Option<i64>,
-    /// The first problem. The servers keep what they have.
+    /// The first problem with any of these objects. The running servers keep their current certificate and accounts.
     pub(super) problem: Option<Problem>,
     /// Whether the Secret with the servers' certificate, which every pod mounts, exists and was created by Baton.
     has_certificate: bool,
@@ -44,15 +45,16 @@ impl Support {
         self.inputs == inputs(cluster) && self.read_at.elapsed() < REFRESH
     }
 
-    /// Checks whether a step may be executed. Without Baton's own certificate no pod may be created, so none is deleted or
-    /// given data either.
+    /// Checks whether a step may be executed. No pod may be created unless Baton created the Secret with the servers'
+    /// certificate. Until then, no pod is deleted, bootstrapped or cloned either.
     pub(super) fn allows(&self, step: &Step) -> bool {
         self.has_certificate || matches!(step, Step::Expand(..) | Step::MarkData(..))
     }
 
     pub(super) async fn ensure(client: &Client, cluster: &Cluster) -> Result<Self, Failure> {
         if cluster.status.primary.is_none() {
-            // A restored slice routes clients to the original servers, and no engine runs yet that would correct it.
+            // An EndpointSlice that Velero has restored routes clients to the original cluster's servers. No engine
+            // runs yet that would correct it.
             Box::pin(leftover::remove_restored(client, &cluster.key)).await?;
         }
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &cluster.key.namespace);

@@ -16,13 +16,14 @@ use crate::{
     k8s::apply::owned_by,
 };
 
-/// Time for which the engine repeats failed checks.
+/// Time for which the engine retries a switchover's failed checks before it refuses the switchover.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
 /// Time from a refused switchover's creation to the next attempt.
 const AFTER_REFUSAL: SignedDuration = SignedDuration::from_secs(60);
-/// The same for one that started and did not succeed. Each such attempt blocks writes.
+/// Time from a failed switchover's creation to the next attempt. It is longer, because each such attempt blocks writes.
 const AFTER_FAILURE: SignedDuration = SignedDuration::from_secs(300);
-/// The same after the first rollbacks in a row, whose cause is often brief, such as a slow API server.
+/// Replaces `AFTER_FAILURE` after fewer than `ATTEMPTS_MAX` rollbacks in a row. The cause of a rollback is often brief,
+/// such as a slow API server.
 const AFTER_ROLLBACK: SignedDuration = SignedDuration::from_secs(10);
 
 fn prefix(cluster: &Cluster) -> String {
@@ -45,7 +46,8 @@ pub(super) fn state(cluster: &Cluster, all: &[MysqlSwitchover], now: Timestamp) 
     state_of(&prefix(cluster), all, now)
 }
 
-/// Returns the state of the switchovers. The names of the controller's own start with `prefix`.
+/// Returns the state of the cluster's switchovers. Those that this controller created have names starting with
+/// `prefix`.
 fn state_of(prefix: &str, all: &[MysqlSwitchover], now: Timestamp) -> Switchover {
     let due =
         |one: &&MysqlSwitchover| !one.spec.dry_run && one.spec.not_before.as_ref().is_none_or(|time| time.0 <= now);
@@ -70,8 +72,8 @@ fn state_of(prefix: &str, all: &[MysqlSwitchover], now: Timestamp) -> Switchover
     failed.map_or(Switchover::Idle, Switchover::Failed)
 }
 
-/// Builds the next request. Its name depends on the epoch and on the previous request, so that a repeated step, or
-/// another leader, creates the same object.
+/// Builds the next `MysqlSwitchover`. Its name depends on the epoch and on the previous switchover, so that a repeated
+/// step, or another leader, creates the same object.
 pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAddr) -> MysqlSwitchover {
     let previous = newest_first(&prefix(cluster), all).first().and_then(|last| last.uid());
     let suffix = digest(&json!([cluster.uid, cluster.status.epoch, previous]));
@@ -86,7 +88,7 @@ pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAdd
         requested_by: Some(FIELD_MANAGER.to_owned()),
     };
     let mut object = MysqlSwitchover::new(&format!("{}{}", prefix(cluster), &suffix[..7]), spec);
-    // With `generateName`, the finished object is garbage-collected.
+    // The operator garbage-collects a finished `MysqlSwitchover` that has `generateName`.
     object.metadata.generate_name = Some(prefix(cluster));
     object.metadata.owner_references = Some(vec![owned_by(&cluster.key, &cluster.uid)]);
     object

@@ -6,19 +6,20 @@ use k8s_openapi::{
 };
 
 /// Adds Baton's volumes to the template's. A template must declare each volume that a sidecar mounts, so an `emptyDir`
-/// with the name of one of Baton's volumes stands for it. The volume `tmp` is the template's to define.
+/// with the name of one of Baton's volumes is a placeholder, which Baton replaces. The exception is `tmp`, for which
+/// the template's volume is kept.
 pub(super) fn add_volumes(given: &mut Vec<Volume>, own: impl IntoIterator<Item = Volume>) {
     for volume in own {
         match given.iter_mut().find(|it| it.name == volume.name) {
             Some(_) if volume.name == "tmp" => {}
             Some(placeholder) if placeholder.empty_dir.is_some() => *placeholder = volume,
-            // The API server refuses the duplicate, and names it.
+            // If the template has another volume with this name, the API server rejects the pod and names the volume.
             _ => given.push(volume),
         }
     }
 }
 
-/// Adds Baton's mounts to the template's, which may replace `/tmp`.
+/// Adds Baton's volume mounts to the template's. A mount at `/tmp` in the template replaces Baton's.
 pub(super) fn mounts(given: Vec<VolumeMount>, own: impl IntoIterator<Item = VolumeMount>) -> Vec<VolumeMount> {
     let is_tmp = |mount: &VolumeMount| mount.mount_path.trim_end_matches('/') == "/tmp";
     let has_tmp = given.iter().any(is_tmp);
@@ -58,7 +59,7 @@ pub(super) fn ignored(given: &Container) -> Vec<String> {
 pub(super) fn pod_context(mut own: PodSecurityContext, given: Option<PodSecurityContext>) -> PodSecurityContext {
     // The API server fills in an empty security context in a PodTemplate.
     let Some(given) = given.filter(|context| *context != PodSecurityContext::default()) else { return own };
-    // Another user may have written the files, so the kubelet must check all of them.
+    // The template may change the user ID that owns the files, so the kubelet must check the ownership of all of them.
     own.fs_group_change_policy = None;
     own.run_as_non_root.take_if(|_| given.run_as_user == Some(0));
     own.merge_from(given);
@@ -68,7 +69,7 @@ pub(super) fn pod_context(mut own: PodSecurityContext, given: Option<PodSecurity
 /// Overrides Baton's security context of the container with the fields that the template sets.
 pub(super) fn context(mut own: SecurityContext, given: Option<SecurityContext>) -> SecurityContext {
     let Some(given) = given else { return own };
-    // Kubernetes refuses these together with `allowPrivilegeEscalation: false`.
+    // Kubernetes rejects `privileged` and `CAP_SYS_ADMIN` together with `allowPrivilegeEscalation: false`.
     let mut added = given.capabilities.iter().flat_map(|it| it.add.iter().flatten());
     let escalates = given.privileged == Some(true) || added.any(|name| name.ends_with("SYS_ADMIN"));
     own.allow_privilege_escalation.take_if(|_| escalates);

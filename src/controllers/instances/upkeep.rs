@@ -1,4 +1,4 @@
-//! Routine work on running servers, which goes through their managers: generated accounts and binary logs.
+//! Updates the generated accounts and purges binary logs on running servers, through their instance managers.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,11 +18,11 @@ use crate::core::instances::{
 
 /// Interval at which old binary logs are purged.
 const PURGE_INTERVAL: Duration = Duration::from_secs(600);
-/// The same for a volume that is nearly full.
+/// Interval at which binary logs are purged while a volume is nearly full.
 const URGENT_PURGE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns the writable instance and its report. This does not need the engine, which cannot log in while the accounts
-/// are missing.
+/// Returns the only writable member and its manager's report. This works without the engine, which cannot log in while
+/// Baton's accounts are missing.
 pub(super) fn writable(state: &State) -> Option<(&Instance, &Report)> {
     let members = state.instances.iter().filter(|instance| instance.record.membership == Membership::Member);
     let mut writable =
@@ -54,12 +54,13 @@ pub(super) async fn accounts(
     generated.switch(&executor.api(), executor.cluster, &reports).await
 }
 
-/// Purges the binary logs that every server has, if it is time to. `purged_at` is the time of the last purge.
+/// Purges the binary logs that every server has executed, if a purge is due. `purged_at` is the time of the last purge.
 pub(super) async fn purge(executor: &Executor<'_>, view: &EngineView, purged_at: &mut Instant) -> Result<(), Failure> {
     let instances = &executor.state.instances;
     let volume = |instance: &Instance| instance.report.as_ref().and_then(|report| report.volume);
     let urgent = instances.iter().any(|instance| binary_logs::is_urgent(volume(instance)));
-    // The engine does not show the position of a clone, or of an instance whose pod is missing.
+    // The engine does not know `gtid_executed` of an instance that is cloning or has no pod, and that instance may
+    // still need the binary logs.
     let unseen = |instance: &Instance| {
         instance.server.is_none()
             && instance.record.membership != Membership::Leaving

@@ -1,4 +1,5 @@
-//! Finds values in `spec.instances` and `spec.backup` that are valid, but probably not what their author meant. Performs no IO.
+//! Finds values in `spec.instances` and `spec.backup` that are valid, but probably not what their author meant.
+//! Performs no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,8 +88,8 @@ fn bytes(field: &str, size: &Quantity) -> Option<String> {
     })
 }
 
-/// Returns the options that were written without a value. `kubectl apply` removes them from the object, but not from its
-/// copy of the manifest.
+/// Returns the options that were written without a value. `kubectl apply` removes them from the object, but not from
+/// its copy of the manifest.
 fn without_value(cluster: &Cluster) -> BTreeSet<String> {
     #[derive(Deserialize)]
     struct Manifest {

@@ -57,7 +57,8 @@ pub(super) async fn read(primary: &mut Primary, user: &str, host: &str) -> Resul
         return Ok(None);
     };
     let grants = grants(primary, user, host).await?;
-    // Every account has a global row, if only for USAGE. The views silently omit what Baton may not see.
+    // Every account has a global row, if only for USAGE. The `information_schema` views silently omit the rows that
+    // Baton's account may not see.
     if !grants.contains_key(&Level::Global) {
         return Err(primary.denied("the grants of the account are not visible to Baton", &read_accounts()));
     }

@@ -1,4 +1,5 @@
-//! Fills the Secrets in other namespaces that a `MysqlUser` names, if they agree with an annotation.
+//! Copies a `MysqlUser`'s credentials to the Secrets in `spec.copySecretTo`. Each target must opt in with an
+//! annotation.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +18,8 @@ use crate::{
     k8s::deadline::call,
 };
 
-/// Gives `content` to each Secret of `spec.copySecretTo`, and takes it from those that have left that list. A Secret that
-/// fails does not hold up the others.
+/// Writes `content` to each Secret of `spec.copySecretTo`, and removes it from those that are no longer listed. A
+/// failure for one Secret does not block the others.
 pub(super) async fn update(stored: &mut Stored<MysqlUser>, content: &Content) -> Result<(), Problem> {
     let spec =
         UserAdditions::deserialize(&stored.spec).map_err(|error| Problem::stalled("InvalidSpec", error.to_string()))?;
@@ -52,7 +53,8 @@ async fn write(stored: &Stored<MysqlUser>, target: &str, content: Option<&Conten
     let api: Api<Secret> = Api::namespaced(stored.client.clone(), namespace);
     let found = call("read a Secret of spec.copySecretTo", api.get_opt(name)).await?;
     let Some(found) = found.filter(|secret| secret.annotations().get(ANNOTATION_COPY_OF) == Some(&user)) else {
-        // The message is the same for a Secret that does not exist, which the user's author may not be allowed to know.
+        // A missing Secret gets the same message, because the author of the `MysqlUser` may not be allowed to know
+        // whether the Secret exists.
         let message =
             format!("the account works; waiting for Secret {target} with the annotation {ANNOTATION_COPY_OF}: {user}");
         return content.map_or(Ok(()), |_| Err(Problem::waiting("CopyNotAccepted", message)));

@@ -1,7 +1,7 @@
 //! The privileges that a `MysqlUser` may have.
 //!
-//! Privileges come from an allow list. Anything else could write to a fenced server, read the replication
-//! password, or obtain further privileges.
+//! Privileges come from an allow list. Any other privilege could let an account write to a fenced server, read the
+//! replication password, or obtain further privileges.
 
 use regex::RegexBuilder;
 
@@ -15,8 +15,8 @@ pub(super) use crate::mysql::dialect::users::grants::{Grants, Level, changes};
 
 /// Allowed global privileges.
 const GLOBAL: [&str; 3] = ["PROCESS", "REPLICATION CLIENT", "SHOW DATABASES"];
-/// Further global privileges, for binlog readers and consistent dumps. An account that has them is not adopted, because it
-/// may be the one with which replicas connect.
+/// Further global privileges, for binlog readers and consistent dumps. Baton does not adopt an existing account that
+/// has them, because it may be the replication account.
 const READER: [&str; 2] = ["REPLICATION SLAVE", "FLUSH_TABLES"];
 /// Allowed privileges on a table or a database.
 const TABLE: [&str; 12] = [

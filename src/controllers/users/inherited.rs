@@ -1,8 +1,8 @@
 //! Finds what an account can do beyond its own grants, and decides whether a `MysqlUser` may have that.
 //!
-//! MySQL chooses the account of a connection by the most specific host. It then looks up database, table, routine and proxy
-//! grants by the user name and the *client's* host, so `'etl'@'10.0.0.1'` also has those of `'etl'@'%'`. Every account also
-//! has the database grants of the anonymous user, and can activate the roles in `mandatory_roles`.
+//! MySQL chooses the account of a connection by the most specific host. It then looks up database, table, routine and
+//! proxy grants by the user name and the *client's* host, so `'etl'@'10.0.0.1'` also has those of `'etl'@'%'`. Every
+//! account also has the database grants of the anonymous user, and can activate the roles in `mandatory_roles`.
 
 use super::{
     account,
@@ -26,15 +26,16 @@ pub(super) struct Source {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Relation {
-    /// It has the same user name and a wider host, and no `MysqlUser` manages it.
+    /// An account with the same user name and a wider host, which no `MysqlUser` manages.
     Foreign,
-    /// The same, but another `MysqlUser` manages it.
+    /// An account with the same user name and a wider host, which another `MysqlUser` manages.
     Managed,
-    /// The server gives its grants to every account.
+    /// The anonymous user or a role in `mandatory_roles`, whose grants MySQL gives to every account.
     Everyone,
 }
 
-/// Reads the sources of the account `user`@`host`. `is_managed` says whether a `MysqlUser` manages that name at a host.
+/// Reads the accounts and roles whose grants also apply to `user`@`host`. `is_managed` checks whether a `MysqlUser`
+/// manages that user name at a given host.
 pub(super) async fn read(
     primary: &mut Primary,
     user: &str,
@@ -70,8 +71,8 @@ fn roles(list: &str) -> Vec<(&str, &str)> {
     unquoted.filter(|[role, _]| !role.is_empty()).map(|[role, host]| (role, host)).collect()
 }
 
-/// Checks whether a client that matches the host `other` can be logged in as the account with the host `own`. A host name
-/// can resolve to any address, so the answer is yes unless the two hosts prove otherwise.
+/// Checks whether MySQL can log in a client that matches the host `other` as the account with the host `own`. A host
+/// name can resolve to any address, so the result is true unless the two hosts rule it out.
 fn can_shadow(own: &str, other: &str) -> bool {
     const WILDCARDS: [char; 2] = ['%', '_'];
     let is_address = |host: &str| host.chars().all(|c| c.is_ascii_digit() || c == '.' || WILDCARDS.contains(&c));
@@ -114,8 +115,9 @@ pub(super) fn check_privileges(account: &str, sources: &[Source]) -> Result<(), 
     })
 }
 
-/// Refuses to create an account that would take the logins of an account which could not be adopted, or that would get
-/// more than `wanted` from an account which Baton does not manage.
+/// Refuses to create an account that overlaps with an unmanaged account of the same user name, in two cases. The other
+/// account has a privilege that forbids adoption, and the new account would take over its logins. Or the new account
+/// would inherit privileges beyond `wanted` from it.
 pub(super) fn check_new(account: &str, wanted: &Grants, sources: &[Source]) -> Result<(), Problem> {
     for source in sources.iter().filter(|source| source.relation == Relation::Foreign) {
         if let Some(grant) = grants::refused(&source.grants) {

@@ -23,8 +23,9 @@ pub(super) struct Wanted<'a> {
     pub(super) keep_old_s: u64,
 }
 
-/// Decides whether an object that manages no account yet may do so. `namesake` is an unmanaged account with the same
-/// user name and another host: a new account could take over its logins, and would share its database privileges.
+/// Decides whether a `MysqlUser` that manages no account yet may create or adopt `account`. `namesake` is an unmanaged
+/// account with the same user name and another host. A new account could take over its logins, and would share its
+/// database privileges.
 pub(super) fn admit(
     account: &str,
     adopt: bool,
@@ -80,7 +81,7 @@ impl Wanted<'_> {
         statements
     }
 
-    /// Returns the statement that records the `creator` in the account, which outlives the object's status.
+    /// Returns the statement that stores `creator` in the account's attributes, which outlive the `MysqlUser`'s status.
     pub(super) fn mark(&self, creator: &str) -> Statement {
         account::mark(self.account, creator)
     }

@@ -1,5 +1,5 @@
-//! A session on the writable primary of a cluster. Every change is checked against the cluster's current state, and
-//! expires with this process's leadership.
+//! A session on the writable primary of a cluster. Before each change, it checks that the server is still the writable
+//! primary. The deadline of a change is no later than the end of this process's leadership.
 
 use std::{sync::Arc, time::Duration};
 
@@ -103,7 +103,8 @@ impl Primary {
         Ok(())
     }
 
-    /// Returns the problem that Baton's account lacks `needs`.
+    /// Returns the problem `MissingRights`, with the `GRANT` statement that gives Baton's account the privileges
+    /// `needs`.
     pub(super) fn denied(&self, failure: &str, needs: &Needs) -> Problem {
         let message = format!("{failure}; run this on the primary: {}", needs.grant_to(&self.account));
         Problem::stalled("MissingRights", message)
@@ -119,7 +120,7 @@ impl Primary {
                 Problem::stalled("StatementFailed", failure)
             }
             Some(_) => Problem::waiting(NOT_READY, failure),
-            // The message of a timeout has a duration, which differs between attempts.
+            // The message of a timeout has a duration, which would change the status on every attempt.
             None => Problem::waiting(NOT_READY, format!("the primary {} did not respond to {label}", self.addr)),
         }
     }

@@ -24,7 +24,7 @@ use crate::{
 /// Pause before the next attempt while waiting for the cluster or the API server.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// A kind whose objects stand for an account or a database.
+/// A resource kind that represents a MySQL account or database: `MysqlUser` or `MysqlDatabase`.
 pub(super) trait Managed:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
@@ -80,11 +80,11 @@ pub(super) struct Context<K: Managed> {
     pub(super) store: Store<DeserializeGuard<K>>,
 }
 
-/// An object of the same kind for the same cluster.
+/// Another `MysqlUser` or `MysqlDatabase` of the same kind and cluster, which may name the same account or database.
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
     pub(super) sql_name: String,
-    /// Whether the object has a `status.origin`.
+    /// Whether the object manages its account or database, which `status.origin` records.
     pub(super) manages: bool,
     deleted: bool,
     name: String,
@@ -102,8 +102,8 @@ impl Peer {
         }
     }
 
-    /// The smallest rank wins. Creation times have a resolution of one second, so a tie goes to the object that already
-    /// works.
+    /// Returns the sort key among objects that name the same account or database. The oldest object takes precedence.
+    /// Creation times have a resolution of one second, so a tie goes to the object that already manages it.
     fn rank(&self) -> (Option<&Time>, bool, &str) {
         (self.created.as_ref(), !self.manages, &self.name)
     }
@@ -120,8 +120,8 @@ impl<K: Managed> Context<K> {
         cached.iter().filter_map(|other| other.0.as_ref().ok()).filter(is_peer).map(Peer::of).collect()
     }
 
-    /// Refuses an object whose Secret is used for another user name, in any cluster of the namespace, by an object that
-    /// already manages its account or is older.
+    /// Refuses an object if another object in the namespace, of any cluster, uses the same Secret for another user name
+    /// and takes precedence. An object that already manages its account comes first, and then the older one.
     fn check_secret(&self, object: &K) -> Result<(), Problem> {
         let Some((name, user)) = object.secret() else { return Ok(()) };
         let rank = |object: &K| (object.origin().is_none(), object.creation_timestamp(), object.name_any());
@@ -224,7 +224,8 @@ async fn finalize<K: Managed>(stored: &Stored<K>, key: &ClusterKey, context: &Co
     result
 }
 
-/// Makes the object `name` manage the account or database of `stored`. Returns false if that object is being deleted too.
+/// Makes the object `name` manage the account or database of `stored`. Returns false if that object is being deleted
+/// too.
 async fn pass_on<K: Managed>(stored: &Stored<K>, origin: Origin, namespace: &str, name: &str) -> Result<bool, Problem> {
     let (object, client) = (&stored.object, &stored.client);
     let is_heir = |heir: &K| {
@@ -233,7 +234,8 @@ async fn pass_on<K: Managed>(stored: &Stored<K>, origin: Origin, namespace: &str
     };
     let heir = Stored::<K>::read(client, namespace, name).await?;
     let Some(mut heir) = heir.filter(|heir| is_heir(&heir.object)) else { return Ok(false) };
-    // An account that was to be retained counts as adopted, so that the heir's default does not drop it.
+    // If the deleted object would have retained the account, the new object records it as `Adopted`. The default of its
+    // `whenDeleted` is then `Retain` too.
     heir.manage(if object.drops(origin) { origin } else { Origin::Adopted }).await?;
     object.pass_to(&heir.object, client).await?;
     Ok(true)

@@ -65,7 +65,8 @@ pub(super) fn name(user: &MysqlUser) -> String {
     user.spec.secret_name.clone().unwrap_or_else(|| user.name_any())
 }
 
-/// Returns the password. Creates or updates a generated Secret first, which `user` owns if `owned` is true.
+/// Returns the password. Creates or updates a generated Secret first. With `owned`, that Secret gets an owner reference
+/// to `user`.
 pub(super) async fn ensure(
     client: &Client,
     user: &MysqlUser,
@@ -110,8 +111,8 @@ pub(super) fn conflict(name: &str, owner: &str) -> Problem {
     Problem::stalled("SecretConflict", message)
 }
 
-/// Describes the owner of a Secret that is not meant for the account of `user`. Accounts with the same user name may share
-/// a Secret, unless Baton has generated it for another cluster.
+/// Describes the owner of a Secret that is not meant for the account of `user`. Accounts with the same user name may
+/// share a Secret, unless Baton has generated it for another cluster.
 fn other_account(secret: &Secret, user: &MysqlUser) -> Option<String> {
     if is_generated(secret, user) {
         return None;
@@ -126,7 +127,8 @@ fn other_account(secret: &Secret, user: &MysqlUser) -> Option<String> {
         (Some(other), Some(cluster)) if *cluster != user.spec.cluster_name => {
             Some(format!("MysqlUser {other} of MysqlCluster {cluster}"))
         }
-        // The message does not quote the key, because users who can read the status may not read the Secret.
+        // The message does not quote the user name, because a reader of the status may not be allowed to read the
+        // Secret.
         _ if username.is_some_and(|name| !name.is_empty() && name != user_name(user)) => {
             Some("another account, according to its key username".to_owned())
         }

@@ -58,8 +58,9 @@ impl<K: Managed> Stored<K> {
         Ok(())
     }
 
-    /// Records that this object manages its account or database, and adds the finalizer if that is dropped or
-    /// passed on when the object is deleted. Both are persisted before the server is changed.
+    /// Records in `status.origin` that this object manages its account or database. Adds the finalizer if deleting the
+    /// object must drop the account or database, or pass it to another object. Callers persist both before they change
+    /// the server.
     pub(super) async fn manage(&mut self, origin: Origin) -> Result<(), CallError> {
         self.set_finalizer(self.object.drops(origin) || self.has_heir).await?;
         self.set_origin(Some(origin)).await

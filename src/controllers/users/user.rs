@@ -81,7 +81,8 @@ impl Managed for MysqlUser {
         let is_managed = |host: &str| peers.iter().any(|it| it.manages && it.sql_name == format!("{name}@{host}"));
         let origin = match user.origin() {
             Some(origin) => origin,
-            // The object was deleted together with its cluster, whose volumes were kept.
+            // An earlier `MysqlUser` with this name created the account. It was deleted together with its cluster,
+            // whose volumes were kept.
             None if found.as_ref().is_some_and(|found| found.creator == creator(&user)) => Origin::Created,
             None => {
                 let namesake = account::hosts(primary, &name).await?.into_iter().find(|host| !is_managed(host));
@@ -91,7 +92,8 @@ impl Managed for MysqlUser {
         };
         let grants = grants::wanted(&user.spec.grants, account::naming(primary).await?)?;
         let sources = inherited::read(primary, &name, &host, is_managed).await?;
-        // An account that Baton already manages is reconciled first, so that a new password or a revocation takes effect.
+        // A refused inherited privilege blocks only the creation or adoption of an account. For an account that Baton
+        // already manages, it is reported after the changes, so that a new password or a `REVOKE` takes effect.
         let inherits = inherited::check_privileges(&account, &sources);
         if found.is_none() || user.origin().is_none() {
             inherits.clone()?;
@@ -157,7 +159,7 @@ pub(super) fn user_name(user: &MysqlUser) -> String {
     user.spec.name.clone().unwrap_or_else(|| user.name_any())
 }
 
-/// Returns the text by which an account shows that an object with the same name and deletion policy created it.
+/// Returns the account attribute that identifies the creating `MysqlUser` by its name and its deletion policy.
 fn creator(user: &MysqlUser) -> String {
     format!("{}{}", user.name_any(), if user.drops(Origin::Created) { "" } else { " (Retain)" })
 }
@@ -214,8 +216,8 @@ async fn has_password(account: &str, found: &Account, password: &SecretString) -
     })
 }
 
-/// Creates the account. If the server refuses, the object gives up the name, so that it does not take over an account
-/// that is created by hand later.
+/// Creates the account. If the server refuses, clears `status.origin`, so that the `MysqlUser` does not take over an
+/// account that a DBA creates later.
 async fn create(stored: &mut Stored<MysqlUser>, primary: &mut Primary, wanted: &Wanted<'_>) -> Result<(), Problem> {
     let created = primary.change(&wanted.create()).await;
     if created.as_ref().is_err_and(|problem| problem.stalled) {

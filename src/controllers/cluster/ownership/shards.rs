@@ -1,11 +1,11 @@
-//! Ownership between shards. A cluster that only other operator replicas probe is known by its status, which has
-//! addresses but no identities.
+//! Detects `MysqlCluster`s in different shards that name the same servers. This operator replica knows a cluster that
+//! it does not probe only by its status, which has server addresses but no `server_uuid`s.
 
 use super::{Conflict, Owners, Registry, stated::Stated};
 use crate::core::model::id::ClusterKey;
 
 impl Owners {
-    /// Notes that only other operator replicas probe a cluster from now on.
+    /// Records that only other operator replicas probe a cluster from now on.
     pub(crate) fn leave(&self, key: &ClusterKey) {
         self.withdraw(key);
         let mut registry = self.lock();
@@ -13,7 +13,8 @@ impl Owners {
         registry.version += 1;
     }
 
-    /// Notes that this replica starts to probe a cluster. Its ownership begins as after a start of the process.
+    /// Records that this operator replica starts to probe a cluster. The cluster's ownership is initialized from its
+    /// status, as after a restart of the operator.
     pub(crate) fn resume(&self, key: &ClusterKey) {
         let mut registry = self.lock();
         let Some(entry) = registry.entries.get_mut(key) else { return };
@@ -26,7 +27,7 @@ impl Owners {
 }
 
 impl Registry {
-    /// Stores what the latest status of a cluster says.
+    /// Stores the primary, the servers and the conflict that the latest status of a cluster reports.
     pub(super) fn state(&mut self, key: &ClusterKey, stated: Stated) {
         let entry = self.entries.entry(key.clone()).or_default();
         if entry.stated == stated {
@@ -45,7 +46,8 @@ impl Registry {
     }
 
     /// Returns the conflict with an older cluster of the same namespace in another shard, whose primary is a server of
-    /// `key`. It starts only while that primary responds, because the address of a dead pod can be reused.
+    /// `key`. A new conflict is reported only while that primary responds, because the address of a dead pod can be
+    /// reused.
     pub(super) fn remote_conflict(&self, key: &ClusterKey) -> Option<Conflict> {
         let own = self.entries.get(key)?;
         let owns = |owner: &&ClusterKey| {
