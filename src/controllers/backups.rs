@@ -183,3 +183,48 @@ fn group(known: &Known, listed: Option<Listed>) -> BTreeMap<ClusterKey, Objects>
     all.retain(|_, objects| objects.has_work());
     all
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::api::MysqlCluster;
+
+    fn key(namespace: &str, name: &str) -> ClusterKey {
+        ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    fn cluster(spec: &Value, status: &Value) -> Arc<MysqlCluster> {
+        Arc::new(serde_json::from_value(json!({ "metadata": {}, "spec": spec, "status": status })).unwrap())
+    }
+
+    #[test]
+    fn cluster_keeps_its_controller_until_its_backup_status_is_cleared() {
+        let repository = json!({ "backup": { "volume": { "claimName": "backups" } } });
+        let known = Known::from([
+            (key("prod", "configured"), cluster(&repository, &json!({}))),
+            (key("prod", "plain"), cluster(&json!({}), &json!({}))),
+            (key("prod", "removed"), cluster(&json!({}), &json!({ "backup": { "history": "removed-1" } }))),
+        ]);
+        let all = group(&known, None);
+        assert_eq!(Vec::from_iter(all.keys().cloned()), [key("prod", "configured"), key("prod", "removed")]);
+        assert!(all.values().all(|objects| objects.cluster.is_some() && !objects.listed));
+    }
+
+    #[test]
+    fn missing_cluster_gets_a_controller_only_for_an_unfinished_backup_in_its_namespace() {
+        let backup = |namespace: &str, phase: &str| -> Arc<DeserializeGuard<MysqlBackup>> {
+            let metadata = json!({ "name": "manual", "namespace": namespace });
+            let object =
+                json!({ "metadata": metadata, "spec": { "clusterName": "shop" }, "status": { "phase": phase } });
+            Arc::new(serde_json::from_value(object).unwrap())
+        };
+        let backups = vec![backup("prod", "Pending"), backup("test", "Succeeded")];
+        let all = group(&Known::new(), Some((backups, Vec::new())));
+        assert_eq!(Vec::from_iter(all.keys().cloned()), [key("prod", "shop")]);
+        let objects = &all[&key("prod", "shop")];
+        assert!(objects.cluster.is_none() && objects.listed);
+        assert_eq!(objects.backups.len(), 1);
+    }
+}

@@ -94,3 +94,33 @@ pub(crate) async fn each_term<F: Future<Output = ()>>(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::testing::api_server::ApiServer;
+
+    #[tokio::test]
+    async fn task_of_a_cluster_restarts_only_when_a_term_of_its_own_shard_starts_or_ends() {
+        let server = ApiServer::new();
+        let (mut shared, _elector) = Shared::standby(&server.client());
+        let (shards, leader) = (Shards::new(2), shared.leader.clone());
+        shared.shards = Some(shards.clone());
+        let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
+        let own = shards.of(&key);
+        let starts: Mutex<Vec<Option<u16>>> = Mutex::default();
+        let task = |term: Option<Shared>| {
+            starts.lock().unwrap().push(term.and_then(|it| it.shard));
+            pending::<()>()
+        };
+        let mut running = Box::pin(each_term(shared, key, task));
+        assert!(running.as_mut().now_or_never().is_none());
+        for (shard, term) in [(1 - own, Some(leader.clone())), (own, Some(leader)), (own, None)] {
+            shards.set_term(shard, term);
+            assert!(running.as_mut().now_or_never().is_none());
+        }
+        assert_eq!(*starts.lock().unwrap(), [None, Some(own), None]);
+    }
+}

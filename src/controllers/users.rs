@@ -104,3 +104,49 @@ fn changed<K: Managed>(
     });
     due.map(|(object, _)| ObjectRef::from_obj(&**object)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use kube::runtime::watcher::Event;
+    use serde_json::json;
+
+    use super::*;
+
+    fn object(name: &str, account: &str, generation: i64, request: &str) -> DeserializeGuard<MysqlUser> {
+        let annotations = json!({ ANNOTATION_RECONCILE: request });
+        let metadata = json!({ "name": name, "uid": name, "generation": generation, "annotations": annotations });
+        let spec = json!({ "clusterName": "shop", "name": account });
+        serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap()
+    }
+
+    /// Returns, for each event, the names of the objects that are reconciled, separated by spaces.
+    fn reconciled(events: &[Event<DeserializeGuard<MysqlUser>>]) -> Vec<String> {
+        let (cached, mut writer) = store::<DeserializeGuard<MysqlUser>>();
+        let (mut seen, mut all) = (BTreeMap::new(), Vec::new());
+        for event in events {
+            writer.apply_watcher_event(event);
+            let mut due: Vec<String> = changed::<MysqlUser>(&cached, &mut seen).into_iter().map(|it| it.name).collect();
+            due.sort();
+            all.push(due.join(" "));
+        }
+        all
+    }
+
+    #[test]
+    fn only_a_new_generation_or_reconcile_annotation_triggers_a_reconciliation() {
+        let events = [(1, "a"), (1, "a"), (2, "a"), (2, "b")]
+            .map(|(generation, request)| Event::Apply(object("app", "app", generation, request)));
+        assert_eq!(reconciled(&events), ["app", "", "app", "app"]);
+    }
+
+    #[test]
+    fn deletion_triggers_the_other_objects_that_name_the_same_account() {
+        let events = [
+            Event::Apply(object("old", "app", 1, "")),
+            Event::Apply(object("etl", "etl", 1, "")),
+            Event::Apply(object("new", "app", 1, "")),
+            Event::Delete(object("old", "app", 1, "")),
+        ];
+        assert_eq!(reconciled(&events), ["old", "etl", "new old", "new"]);
+    }
+}

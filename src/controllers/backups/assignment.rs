@@ -73,3 +73,35 @@ pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Conne
         cloning: engine.rebuilding || instances.iter().any(joins),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::backup::store::Location;
+
+    fn history(uid: &str, status: &Value) -> History {
+        let metadata = json!({ "name": "shop", "namespace": "prod", "uid": uid });
+        let spec = json!({ "backup": { "volume": { "claimName": "backups" } } });
+        let cluster: MysqlCluster =
+            serde_json::from_value(json!({ "metadata": metadata, "spec": spec, "status": status })).unwrap();
+        let location = Location::Directory("/repository".into());
+        let repository = Settings { location, prefix: String::new(), credentials: None, identity: None };
+        let spec = cluster.spec.backup.as_ref().unwrap();
+        build(&cluster, spec, repository, sources(&cluster, None), String::new()).history
+    }
+
+    #[test]
+    fn recreated_cluster_writes_to_another_directory() {
+        assert_eq!(history("0a1b2c3d-0000", &Value::Null).id, "shop-0a1b2c3d");
+        assert_eq!(history("9f8e7d6c-0000", &Value::Null).id, "shop-9f8e7d6c");
+    }
+
+    #[test]
+    fn repository_records_an_origin_only_for_restored_data() {
+        let origin = |phase: &str| history("1", &json!({ "restore": { "phase": phase, "message": "outcome" } })).origin;
+        assert_eq!(origin("Succeeded").as_deref(), Some("outcome"));
+        assert!(origin("Skipped").is_none());
+    }
+}

@@ -60,3 +60,51 @@ impl Objects {
         finished
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn at(second: u32) -> String {
+        format!("2027-01-01T00:00:{second:02}Z")
+    }
+
+    fn backup(name: &str, created_s: u32, status: &Value) -> Arc<DeserializeGuard<MysqlBackup>> {
+        let metadata = json!({ "name": name, "creationTimestamp": at(created_s) });
+        let object = json!({ "metadata": metadata, "spec": { "clusterName": "shop" }, "status": status });
+        Arc::new(serde_json::from_value(object).unwrap())
+    }
+
+    #[test]
+    fn running_backup_stays_first_and_the_others_wait_in_the_order_of_their_creation() {
+        let backups = vec![
+            backup("newer", 3, &Value::Null),
+            backup("older", 2, &json!({ "phase": "Pending" })),
+            backup("failed", 1, &json!({ "phase": "Failed" })),
+            backup("running", 4, &json!({ "phase": "Running" })),
+        ];
+        let objects = Objects { backups, ..Objects::default() };
+        let queue: Vec<String> = objects.queue().into_iter().map(|backup| backup.name_any()).collect();
+        assert_eq!(queue, ["running", "older", "newer"]);
+    }
+
+    #[test]
+    fn restore_tests_and_backups_of_an_earlier_cluster_do_not_count_as_attempts() {
+        let ended = |history: &str, second: u32, test_only: bool| {
+            let time = at(second);
+            json!({ "phase": "Failed", "history": history, "completionTime": time, "testOnly": test_only })
+        };
+        let backups = vec![
+            backup("ended-last", 1, &ended("shop-2", 20, false)),
+            backup("ended-sooner", 2, &ended("shop-2", 10, false)),
+            backup("test", 3, &ended("shop-2", 30, true)),
+            backup("earlier-cluster", 4, &ended("shop-1", 40, false)),
+        ];
+        let objects = Objects { backups, ..Objects::default() };
+        let attempted: Vec<String> = objects.attempted("shop-2").into_iter().map(|(it, _)| it.name_any()).collect();
+        assert_eq!(attempted, ["ended-sooner", "ended-last"]);
+        assert_eq!(objects.finished("shop-2").len(), 3);
+    }
+}

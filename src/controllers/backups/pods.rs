@@ -270,3 +270,79 @@ impl Builder<'_> {
         PodTemplateSpec { metadata: Some(metadata), spec: Some(pod) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    /// Returns the Job of a backup with a timeout of one hour, whose donor is `192.0.2.2:3306`. `more` is merged into
+    /// the `MysqlCluster`.
+    fn job(more: &Value) -> Value {
+        let instances = json!({ "image": "mysql:9.7", "storage": { "size": "20Gi" } });
+        let spec = json!({ "instances": instances, "backup": { "volume": { "claimName": "backups" } } });
+        let mut cluster = json!({ "metadata": { "name": "shop" }, "spec": spec });
+        json_patch::merge(&mut cluster, more);
+        let cluster: MysqlCluster = serde_json::from_value(cluster).unwrap();
+        let metadata = json!({ "name": "manual", "uid": "1" });
+        let backup = json!({ "metadata": metadata, "spec": { "clusterName": "shop", "timeout": "1h" } });
+        let backup: MysqlBackup = serde_json::from_value(backup).unwrap();
+        let donor = json!({ "donor": "192.0.2.2:3306", "user": "", "password": "", "requireTls": false });
+        let sources = json!({ "epoch": 1, "replicas": [donor], "incomplete": false, "cloning": false });
+        let sources: Sources = serde_json::from_value(sources).unwrap();
+        let settings = InstanceSettings {
+            image: "baton".into(),
+            pull_policy: None,
+            pull_secrets: Vec::new(),
+            platform_user: false,
+        };
+        let spec = cluster.spec.backup.as_ref().unwrap();
+        let builder = Builder { cluster: &cluster, spec, settings: &settings, options: None };
+        json!(builder.job(&backup, None, &sources, Timestamp::UNIX_EPOCH))
+    }
+
+    #[test]
+    fn backup_during_an_upgrade_uses_the_image_of_its_donor() {
+        let image = |more: &Value| job(more)["spec"]["template"]["spec"]["containers"][0]["image"].clone();
+        let status = json!({
+            "instances": [
+                { "name": "shop-1", "membership": "Member", "state": "", "address": "192.0.2.1:3306", "revision": "b" },
+                { "name": "shop-2", "membership": "Member", "state": "", "address": "192.0.2.2:3306", "revision": "a" },
+            ],
+            "rollout": {
+                "count": 2, "ready": "", "updated": 1, "selector": "", "lastNumber": 2,
+                "revisions": [
+                    { "name": "a", "podHash": "", "image": "mysql:8.4", "resources": {} },
+                    { "name": "b", "podHash": "", "image": "mysql:9.7", "resources": {} },
+                ],
+            },
+        });
+        assert_eq!(image(&json!({})), "mysql:9.7");
+        assert_eq!(image(&json!({ "status": status })), "mysql:8.4");
+        assert_eq!(image(&json!({ "status": status, "spec": { "backup": { "image": "own:8.4" } } })), "own:8.4");
+    }
+
+    #[test]
+    fn scratch_volume_fits_the_largest_size_that_an_instance_can_grow_to() {
+        let size = |spec: &Value| {
+            let built = job(&json!({ "spec": spec }));
+            let volumes = built["spec"]["template"]["spec"]["volumes"].as_array().unwrap();
+            let data = volumes.iter().find(|volume| volume["name"] == "data").unwrap();
+            data["ephemeral"]["volumeClaimTemplate"]["spec"]["resources"]["requests"]["storage"].clone()
+        };
+        let growing = json!({ "storage": { "growTo": "1Ti" } });
+        assert_eq!(size(&json!({})), "20Gi");
+        assert_eq!(size(&json!({ "instances": growing })), "1Ti");
+        assert_eq!(size(&json!({ "instances": growing, "backup": { "scratch": { "size": "50Gi" } } })), "50Gi");
+    }
+
+    #[test]
+    fn rate_limit_below_one_mebibyte_does_not_become_unlimited() {
+        for (rate, expected) in [("512Ki", "--rate-mib=1"), ("50Mi", "--rate-mib=50")] {
+            let built = job(&json!({ "spec": { "backup": { "maxRate": rate } } }));
+            let args = built["spec"]["template"]["spec"]["containers"][0]["args"].as_array().unwrap();
+            assert!(args.contains(&json!(expected)), "{args:?}");
+        }
+    }
+}

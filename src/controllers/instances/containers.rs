@@ -118,3 +118,33 @@ pub(crate) fn default_resources() -> Resources {
         [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
     Resources { requests: requests.into(), ..Resources::default() }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn settings(platform_user: bool) -> InstanceSettings {
+        InstanceSettings { image: "baton".into(), pull_policy: None, pull_secrets: Vec::new(), platform_user }
+    }
+
+    #[test]
+    fn init_container_keeps_a_pod_guaranteed_and_always_has_limits() {
+        let amounts = json!({ "cpu": "2", "memory": "4Gi" });
+        let guaranteed = json!({ "requests": amounts, "limits": amounts });
+        let main: Resources = serde_json::from_value(guaranteed.clone()).unwrap();
+        assert_eq!(json!(installer(&settings(false), &main).resources), guaranteed);
+        let small = json!(installer(&settings(false), &default_resources()).resources);
+        assert!(small["limits"]["cpu"].is_string() && small["limits"]["memory"].is_string(), "{small}");
+    }
+
+    #[test]
+    fn pod_names_no_user_if_the_platform_assigns_one() {
+        for (platform_user, expected) in [(false, Some(999)), (true, None)] {
+            let pod = pod_context(&settings(platform_user));
+            assert_eq!([pod.run_as_user, pod.run_as_group, pod.fs_group], [expected; 3]);
+            assert_eq!(pod.run_as_non_root, Some(true));
+        }
+    }
+}

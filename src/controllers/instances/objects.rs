@@ -138,3 +138,44 @@ pub(super) fn disruption_budget(cluster: &Cluster, selector: Option<LabelSelecto
     };
     PodDisruptionBudget { metadata: metadata(cluster, &cluster.key.name), spec: Some(spec), status: None }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{super::spec::tests::cluster, *};
+    use crate::api::mysql_cluster::instances::status::InstanceStatus;
+
+    #[test]
+    fn no_eviction_is_allowed_if_commits_need_every_instance_and_baton_can_replace_one() {
+        let available = |count: u32, sees_nodes: bool| {
+            min_available(&Cluster { sees_nodes, ..cluster(&json!({ "count": count })) })
+        };
+        assert_eq!([available(3, true), available(2, true), available(2, false)], [2, 2, 1]);
+    }
+
+    #[test]
+    fn pod_of_a_joining_replica_allows_no_further_eviction() {
+        let available = |membership: Membership, address: Option<&str>| {
+            let (mut cluster, address) = (cluster(&json!({ "count": 3 })), address.map(str::to_owned));
+            cluster.status.instances.push(InstanceStatus { membership, address, ..InstanceStatus::default() });
+            min_available(&cluster)
+        };
+        assert_eq!(available(Membership::Joining, Some("192.0.2.4:3306")), 3);
+        assert_eq!(available(Membership::Joining, None), 2);
+        assert_eq!(available(Membership::Member, Some("192.0.2.4:3306")), 2);
+    }
+
+    #[test]
+    fn data_is_deleted_with_the_cluster_only_on_request() {
+        let owners = |when_deleted: &str| -> Vec<String> {
+            let cluster = cluster(&json!({ "storage": { "whenDeleted": when_deleted } }));
+            let other = OwnerReference { kind: "Application".to_owned(), ..owned_by(&cluster.key, "other") };
+            let present = [owned_by(&cluster.key, "earlier-cluster"), other];
+            data_owners(&cluster, &present).into_iter().map(|owner| owner.uid).collect()
+        };
+        assert_eq!(owners("Retain"), ["other"]);
+        assert_eq!(owners("Delete"), ["other", "1"]);
+        assert_eq!(claim(&cluster(&json!({})), 1, 1 << 30, 1 << 30).metadata.owner_references, Some(Vec::new()));
+    }
+}

@@ -130,3 +130,27 @@ pub(super) fn crowded(conditions: &[Condition]) -> Vec<(&'static str, u64)> {
     };
     [(names::SURVIVES_NODE_LOSS, "node"), (names::SURVIVES_ZONE_LOSS, "zone")].into_iter().filter_map(value).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_attempt_to_spread_is_repeated_sooner_if_a_further_node_is_available() {
+        let one = BTreeSet::from(["a".to_owned()]);
+        let two = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
+        for (better, pause) in [(two, RETRY), (one.clone(), RETRY_UNCHANGED)] {
+            let mut spreading = Spreading::default();
+            spreading.advance(one.clone());
+            spreading.note(&Plan { spreading_failed: true, sent_back: Some(2), ..Plan::default() });
+            advance(pause - Duration::from_secs(1)).await;
+            spreading.advance(better.clone());
+            assert!(spreading.failed, "{better:?}");
+            advance(Duration::from_secs(1)).await;
+            spreading.advance(better.clone());
+            assert!(!spreading.failed && spreading.sent_back.is_empty(), "{better:?}");
+        }
+    }
+}

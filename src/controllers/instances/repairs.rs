@@ -102,3 +102,43 @@ pub(super) fn risks(cluster: &Cluster, state: &State) -> Vec<String> {
     };
     state.instances.iter().flat_map(of_instance).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{
+        super::{
+            spec::tests::cluster,
+            state::tests::{member, writable_state},
+        },
+        *,
+    };
+    use crate::core::instances::protocol::Volume;
+
+    fn may_write(state: &State) -> Vec<bool> {
+        state.instances.iter().map(|instance| request_for(state, instance, None).may_write).collect()
+    }
+
+    #[test]
+    fn repairs_write_only_to_the_one_writable_primary_and_not_during_a_recovery() {
+        let healthy = writable_state(vec![member(1), member(2)]);
+        assert_eq!(may_write(&healthy), [true, false]);
+        let mut recovering = healthy.clone();
+        recovering.engine.as_mut().unwrap().recovering = true;
+        assert_eq!(may_write(&recovering), [false, false]);
+        let mut two_writable = healthy;
+        two_writable.instances[1].report.as_mut().unwrap().writable = true;
+        assert_eq!(may_write(&two_writable), [false, false]);
+    }
+
+    #[test]
+    fn full_volume_causes_a_warning_only_if_the_spec_asks_to_keep_binary_logs() {
+        let mut state = writable_state(vec![member(1), member(2)]);
+        state.instances[0].report.as_mut().unwrap().volume = Some(Volume { total: 100, available: 11 });
+        state.instances[1].report.as_mut().unwrap().volume = Some(Volume { total: 100, available: 10 });
+        let warnings = risks(&cluster(&json!({ "keepBinaryLogs": "72h" })), &state);
+        assert!(warnings.len() == 1 && warnings[0].starts_with("shop-2: the volume is 90% full"), "{warnings:?}");
+        assert!(risks(&cluster(&json!({})), &state).is_empty());
+    }
+}

@@ -167,3 +167,65 @@ pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> 
 pub(super) fn warnings(outcome: &RestoreStatus) -> Option<&str> {
     Some(outcome.message.split_once(WARNING)?.1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::state::tests::{member, writable_state},
+        *,
+    };
+
+    /// Returns a cluster whose status lists two instances without data, with `more` merged into the `MysqlCluster`.
+    fn new_cluster(more: &Value) -> Cluster {
+        let instances = ["shop-1", "shop-2"].map(|name| json!({ "name": name, "membership": "Pending", "state": "" }));
+        let mut object = json!({
+            "metadata": { "name": "shop", "namespace": "prod" },
+            "spec": { "instances": { "image": "mysql:8.4", "storage": { "size": "20Gi" } } },
+            "status": { "instances": instances },
+        });
+        json_patch::merge(&mut object, more);
+        Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap()
+    }
+
+    fn restoring_to(backup: &str) -> Cluster {
+        new_cluster(&json!({ "spec": { "restore": { "volume": { "claimName": "c" }, "to": { "backup": backup } } } }))
+    }
+
+    #[test]
+    fn automatic_restore_applies_only_to_a_cluster_that_has_never_had_data() {
+        let restores = |enabled: bool, version: Option<&str>| {
+            let backup = json!({ "volume": { "claimName": "c" }, "autoRestore": enabled });
+            let instance = json!({ "name": "shop-1", "membership": "Pending", "state": "", "version": version });
+            new_cluster(&json!({ "spec": { "backup": backup }, "status": { "instances": [instance] } }))
+                .restore
+                .is_some()
+        };
+        assert!(restores(true, None));
+        assert!(!restores(true, Some("8.4.2")));
+        assert!(!restores(false, None));
+    }
+
+    #[test]
+    fn changed_target_replaces_the_first_pod_only_until_the_restore_has_finished() {
+        let hash_of = |instance: &str| {
+            let (mut metadata, mut pod) = (ObjectMeta::default(), PodSpec::default());
+            prepare_pod(&restoring_to("monday"), instance, &mut metadata, &mut pod);
+            metadata.annotations.unwrap_or_default().remove(ANNOTATION_HASH)
+        };
+        assert!(hash_of("shop-2").is_none());
+        let (hash, mut changed) = (hash_of("shop-1").unwrap(), restoring_to("tuesday"));
+        assert!(!is_outdated(&restoring_to("monday"), &hash));
+        assert!(is_outdated(&changed, &hash));
+        changed.status.restore =
+            Some(RestoreStatus { phase: RestorePhase::Succeeded, message: String::new(), gtids: None });
+        assert!(!is_outdated(&changed, &hash));
+    }
+
+    #[test]
+    fn restore_is_reported_as_skipped_if_an_earlier_cluster_has_left_volumes_with_data() {
+        let (mut cluster, state) = (restoring_to("monday"), writable_state(vec![member(1)]));
+        assert!(status(&cluster, &state).is_none(), "the status lists the instance, so its volume was not left behind");
+        cluster.status.instances.clear();
+        assert_eq!(status(&cluster, &state).unwrap().phase, RestorePhase::Skipped);
+    }
+}

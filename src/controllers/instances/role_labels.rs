@@ -36,3 +36,25 @@ pub(super) async fn update(executor: &Executor<'_>) -> Result<(), CallError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::state::tests::{member, writable_state},
+        *,
+    };
+    use crate::core::instances::state::Errant;
+
+    #[test]
+    fn only_a_writable_primary_and_usable_replicas_have_a_role() {
+        let mut state = writable_state((1..=6).map(member).collect());
+        state.instances[2].record.membership = Membership::Joining;
+        state.instances[3].server.as_mut().unwrap().errant = Some(Errant::Kept);
+        state.instances[4].server.as_mut().unwrap().responds = false;
+        state.instances[5].server.as_mut().unwrap().stale = true;
+        let roles: Vec<Option<&str>> = state.instances.iter().map(|instance| role(&state, instance)).collect();
+        assert_eq!(roles, [Some("primary"), Some("replica"), None, None, None, None]);
+        state.engine.as_mut().unwrap().primary.as_mut().unwrap().writable = false;
+        assert_eq!(role(&state, &state.instances[0]), None);
+    }
+}

@@ -144,9 +144,50 @@ impl Sources<'_> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use serde_json::json;
+
     use super::*;
-    use crate::controllers::instances::observe::Found;
+    use crate::{
+        controllers::instances::{observe::Found, spec::tests::cluster},
+        core::instances::{
+            protocol::Phase,
+            state::{Engine, Primary, Server, Switchover},
+        },
+    };
+
+    /// Returns a running member with data, without its pod and its claim. Number 1 is the writable primary.
+    pub(in super::super) fn member(number: u32) -> Instance {
+        let primary = number == 1;
+        Instance {
+            number,
+            record: Record { membership: Membership::Member, revision: None, version: Some("8.4.2".parse().unwrap()) },
+            last_fault: None,
+            claim: None,
+            pod: None,
+            report: Some(Report { phase: Phase::Running, has_data: true, writable: primary, ..Report::default() }),
+            server: Some(Server { primary, responds: true, caught_up: !primary, ..Server::default() }),
+        }
+    }
+
+    /// Returns the state of the cluster `shop`, whose engine sees a writable primary.
+    pub(in super::super) fn writable_state(instances: Vec<Instance>) -> State {
+        let shop = cluster(&json!({}));
+        let primary = Primary { version: "8.4.2".parse().unwrap(), writable: true, wait_count: 1, acking: 1 };
+        State {
+            name: shop.key.name.clone(),
+            spec: shop.for_planner(Ok(spec::revision(&shop.target(None).unwrap())), false),
+            revisions: BTreeMap::new(),
+            check: Check::Absent,
+            last_number: instances.iter().map(|instance| instance.number).max().unwrap_or_default(),
+            instances,
+            retained: 0,
+            had_primary: true,
+            has_membership: true,
+            switchover: Switchover::Idle,
+            engine: Some(Engine { primary: Some(primary), ..Engine::default() }),
+        }
+    }
 
     #[test]
     fn donor_that_was_requested_by_name_is_known_by_its_ipv6_address() {

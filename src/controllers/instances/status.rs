@@ -196,3 +196,38 @@ fn with_rollout(
     conditions.rotate_left(wanted.len());
     MysqlClusterStatus { instances, rollout: Some(rollout), conditions, ..cluster.status.clone() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{super::spec::tests::cluster, *};
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    #[test]
+    fn fault_keeps_its_age_until_its_cause_changes() {
+        let first = problem(&Problem::new(Cause::Unreachable, "timeout"), None, at(10));
+        let fault = |cause: Cause| {
+            let second = problem(&Problem::new(cause, "another message"), Some(&first), at(70));
+            record(&InstanceStatus { problem: Some(second), ..InstanceStatus::default() }, at(100)).1
+        };
+        assert_eq!(fault(Cause::Unreachable), Some((Cause::Unreachable, 90_000)));
+        assert_eq!(fault(Cause::VolumeFull), Some((Cause::VolumeFull, 30_000)));
+    }
+
+    #[test]
+    fn blocked_controller_keeps_the_instances_and_withdraws_its_prediction_of_a_node_loss() {
+        let mut cluster = cluster(&json!({}));
+        let before =
+            ["Ready", names::SURVIVES_NODE_LOSS].map(|type_| DesiredCondition::new(type_, Truth::True, "Up", ""));
+        cluster.status.conditions = conditions::render(&[], &before, None, at(0));
+        cluster.status.instances.push(InstanceStatus { name: "shop-1".to_owned(), ..InstanceStatus::default() });
+        let status = blocked(&cluster, &Problem::new(Cause::NameConflict, "the Secret exists"), at(1));
+        let shown: Vec<String> =
+            status.conditions.iter().map(|it| format!("{} {} {}", it.type_, it.status, it.reason)).collect();
+        assert_eq!(shown, ["Ready True Up", "UpToDate False NameConflict"]);
+        assert_eq!(status.instances, cluster.status.instances);
+        assert_eq!(status.rollout.unwrap().progress.as_deref(), Some("blocked: NameConflict"));
+    }
+}

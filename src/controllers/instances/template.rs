@@ -77,3 +77,23 @@ pub(super) fn context(mut own: SecurityContext, given: Option<SecurityContext>) 
     own.merge_from(given);
     own
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{super::containers, *};
+
+    #[test]
+    fn privilege_escalation_stays_forbidden_unless_a_capability_contradicts_that() {
+        for (capability, expected) in [("SYS_NICE", Some(false)), ("SYS_ADMIN", None), ("CAP_SYS_ADMIN", None)] {
+            let given: SecurityContext =
+                serde_json::from_value(json!({ "capabilities": { "add": [capability] } })).unwrap();
+            assert_eq!(
+                context(containers::context(), Some(given)).allow_privilege_escalation,
+                expected,
+                "{capability}"
+            );
+        }
+    }
+}

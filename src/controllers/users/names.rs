@@ -18,3 +18,18 @@ pub(super) fn check_name(field: &str, name: &str) -> Result<(), Problem> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_mysql_cannot_store_or_that_are_ambiguous_in_a_grant_are_refused() {
+        for name in ["shop ", "a\\_b", "a\nb", "shop\u{1f600}"] {
+            assert_eq!(check_name("spec.name", name).unwrap_err().reason, "InvalidSpec", "{name:?}");
+        }
+        for name in ["my shop", "my-shop_1", "a`b", "caf\u{e9}", "\u{5546}\u{5e97}"] {
+            assert_eq!(check_name("spec.name", name), Ok(()), "{name:?}");
+        }
+    }
+}

@@ -12,3 +12,19 @@ pub(super) fn generate() -> Result<SecretString, Problem> {
     filled.map_err(|_| Problem::stalled("SecretIncomplete", "failed to generate a password: no random numbers"))?;
     Ok(format!("Pw1-{}", BASE64URL_NOPAD.encode(&random)).into())
 }
+
+#[cfg(test)]
+mod tests {
+    use secrecy::ExposeSecret;
+
+    use super::*;
+
+    #[test]
+    fn passwords_differ_and_need_no_escaping_in_a_uri() {
+        let (first, second) = (generate().unwrap(), generate().unwrap());
+        let (first, second): (&str, &str) = (first.expose_secret(), second.expose_secret());
+        assert_ne!(first, second);
+        assert!(first.starts_with("Pw1-") && first.len() == 32, "{first}");
+        assert!(first.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_'), "{first}");
+    }
+}

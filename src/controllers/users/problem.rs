@@ -34,3 +34,26 @@ impl From<CallError> for Problem {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn object_is_stalled_only_by_an_api_error_that_a_retry_cannot_fix() {
+        for (code, reason, stalled) in [
+            (403, "Forbidden", true),
+            (422, "Invalid", true),
+            (409, "Conflict", false),
+            (409, "AlreadyExists", false),
+            (429, "TooManyRequests", false),
+            (503, "ServiceUnavailable", false),
+        ] {
+            let error = kube::Error::Api(Status::failure("failed", reason).with_code(code).boxed());
+            assert_eq!(Problem::from(CallError::Api { what: "create the Secret", error }).stalled, stalled, "{reason}");
+        }
+        assert!(!Problem::from(CallError::Timeout { what: "create the Secret", ms: 5000 }).stalled);
+    }
+}

@@ -258,3 +258,40 @@ async fn is_gone(client: &Client, key: &ClusterKey) -> Result<bool, CallError> {
     let cluster = call("read the MysqlCluster", api.get_metadata_opt(&key.name)).await?;
     Ok(cluster.is_none_or(|cluster| cluster.metadata.deletion_timestamp.is_some()))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::MysqlUser;
+
+    /// Returns a `MysqlUser` for the account `app` at `host`.
+    fn peer(name: &str, host: &str, created_s: u32) -> Peer {
+        let metadata = json!({ "name": name, "creationTimestamp": format!("2027-01-01T00:00:{created_s:02}Z") });
+        let spec = json!({ "clusterName": "shop", "name": "app", "host": host });
+        let user: MysqlUser = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
+        Peer::of(&user)
+    }
+
+    fn name_of(found: Option<&Peer>) -> Option<&str> {
+        found.map(|it| it.name.as_str())
+    }
+
+    #[test]
+    fn oldest_object_for_an_account_takes_precedence_and_a_tie_goes_to_the_one_that_manages_it() {
+        let peers = [peer("other-host", "%", 0), peer("b", "db.example", 2), peer("c", "DB.example", 1)];
+        assert_eq!(name_of(older(&peer("a", "db.example", 3), &peers)), Some("c"));
+        assert_eq!(name_of(older(&peer("d", "db.example", 1), &peers)), Some("c"));
+        let managing = Peer { manages: true, ..peer("d", "db.example", 1) };
+        assert_eq!(name_of(older(&managing, &peers)), None);
+    }
+
+    #[test]
+    fn account_passes_to_the_oldest_object_that_is_not_being_deleted() {
+        let deleted = Peer { deleted: true, ..peer("deleted", "%", 1) };
+        let peers = [peer("other-host", "localhost", 0), deleted, peer("newer", "%", 3), peer("older", "%", 2)];
+        assert_eq!(name_of(heir("app@%", &peers)), Some("older"));
+        assert_eq!(name_of(heir("app@%", &peers[..2])), None);
+    }
+}
