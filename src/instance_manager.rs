@@ -1,12 +1,12 @@
 //! Implements `baton instance`, the instance manager. It is process 1 in an unmodified MySQL image, creates the data
 //! directory, supervises `mysqld`, and answers the requests in [`crate::core::instances::protocol`].
 //!
-//! Every start is fenced by the option file. The manager never makes a server writable, never starts replication and
-//! never chooses a source.
+//! The option file makes every server start with `super_read_only` and without replication. The manager never makes a
+//! server writable, never starts replication and never chooses a source.
 //!
 //! [`run`] shows the order: `image` checks the image, `provision` fills an empty volume, `supervise` runs the server,
-//! and `shutdown` stops it. `api` handles the requests meanwhile. `backup` is a program of its own that uses the same
-//! parts.
+//! and `shutdown` stops it. `api` handles the requests meanwhile. `backup` is the separate program of a backup Job,
+//! which uses the same modules. The SQL is in `dialect::instance` of `baton-mysql`.
 
 mod accounts;
 mod api;
@@ -105,8 +105,8 @@ impl Settings {
     }
 }
 
-/// Runs the manager until SIGTERM, SIGINT or a request to stop. Problems with the image, the volume or the server are reported, and do not
-/// end the process.
+/// Runs the manager until SIGTERM, SIGINT or a request to stop. Problems with the image, the volume or the server are
+/// reported, and do not end the process.
 ///
 /// # Errors
 /// The manager cannot read its own state, or cannot listen on its ports.
@@ -125,7 +125,7 @@ pub(crate) async fn run(settings: Settings) -> io::Result<()> {
         }
     }
 
-    // The server outlives `operate`, so that it can be shut down. A scratch server is killed when `operate` is dropped.
+    // `server` outlives `operate`, so that it can be shut down. A scratch server is killed when `operate` is dropped.
     let mut server = None;
     tokio::select! {
         never = Box::pin(operate(&manager, &mut server)) => match never {},

@@ -1,4 +1,4 @@
-//! The manager's own account, and the accounts that the operator generates.
+//! Creates, updates and drops the accounts that the operator generates, and generates the manager's own password.
 
 use std::{collections::BTreeMap, io};
 
@@ -18,8 +18,8 @@ pub(super) use crate::mysql::dialect::instance::accounts::{FINGERPRINTS, MANAGER
 /// Longest user name that MySQL accepts.
 const USER_LEN_MAX: usize = 32;
 
-/// Generates a password with 16 characters of each class, which satisfies `validate_password`. A clone of another
-/// server can have that component.
+/// Generates a password with 16 characters of each class, which satisfies `validate_password`. A clone inherits that
+/// component from its donor.
 pub(super) fn password() -> io::Result<Password> {
     const CLASSES: [&[u8]; 4] = [b"abcdefghijklmnop", b"ABCDEFGHIJKLMNOP", b"23456789", b"-_.,:+*/"];
     let mut random = [0; 64];
@@ -34,7 +34,7 @@ pub(super) fn fingerprints(rows: Vec<Vec<String>>) -> BTreeMap<String, String> {
     rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok()).map(Into::into).collect()
 }
 
-/// Checks the form of a request.
+/// Checks the user names, fingerprints and passwords in a request.
 pub(super) fn validate(request: &Accounts) -> Result<(), String> {
     // MySQL writes the attribute to the binary log without escaping it.
     let plain = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && !"'\"\\".contains(c));
@@ -72,12 +72,12 @@ pub(super) async fn apply(sql: &mut Sql, request: &Accounts) -> Result<(), SqlEr
     Ok(())
 }
 
-/// Creates or updates an account. Each statement also works on a replica on which the account is in another state. The
-/// fingerprint is empty until the last one.
+/// Creates or updates an account. Each statement also succeeds on a replica where the account is in another state. The
+/// fingerprint stays empty until the last statement.
 pub(super) async fn set_up(sql: &mut Sql, account: &Account) -> Result<(), SqlError> {
     let name = name(account);
     let work = async {
-        // A user may have edited the grant tables. Account statements would then fail.
+        // If a user has edited the grant tables directly, account statements would fail without `FLUSH PRIVILEGES`.
         sql.execute(accounts::RELOAD).await?;
         for statement in accounts::begin_set_up(account) {
             sql.execute(&statement).await?;

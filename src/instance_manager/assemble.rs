@@ -1,4 +1,4 @@
-//! Brings a backup and the archive to a running offline server. A restore and a restore test share this.
+//! Unpacks a backup, starts an offline server on it, and replays the archive. Restores and restore tests share this.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -31,18 +31,18 @@ use crate::{
 
 /// Number of CPUs up to which one thread with merged transactions is faster than parallel workers.
 const FEW_CPUS: usize = 3;
-/// Work from which a replay is long enough to be measured, and to gain from having no redo log.
+/// Work in `estimate::units` from which a replay is long enough to measure, and to gain from disabling the redo log.
 const SUBSTANTIAL: u64 = 1000;
 const WORKERS: &str = "replica_parallel_workers";
 
-/// Fails unless the volume has room for a backup, once its leftovers are deleted.
+/// Fails unless the backup is smaller than the volume. Used space does not count, because leftovers are deleted first.
 pub(super) fn check_space(manager: &Manager, backup: &Backup) -> Result<()> {
     let (needed, total) = (backup.data_bytes >> 20, manager.settings.volume().space()?.total >> 20);
     let message = format!("the backup has {needed} MiB, but the volume has only {total} MiB; make it larger");
     if needed < total { Ok(()) } else { Err(Kind::LocalFailure.error(message)) }
 }
 
-/// Empties the volume, and unpacks a backup for a server of this version. Returns its whole manifest.
+/// Deletes leftovers from the volume, and unpacks a backup for a server of this version. Returns its whole manifest.
 pub(super) async fn unpack(manager: &Manager, repository: &Repository, id: &str, version: Version) -> Result<Backup> {
     let (backup, volume) = (data::manifest(repository, id).await?, manager.settings.volume());
     let written = backup.version.parse().map_err(|error| Kind::BackupUnusable.error(format!("{error}")))?;
@@ -59,7 +59,7 @@ pub(super) async fn unpack(manager: &Manager, repository: &Repository, id: &str,
 pub(super) struct Assembly<'a> {
     manager: &'a Manager,
     version: Version,
-    /// The options of the server, without those that the archive records.
+    /// The server's own options, before those that the archive has recorded are applied.
     own: Config,
     merges: bool,
     server: Option<Offline>,
@@ -72,7 +72,7 @@ pub(super) struct Assembly<'a> {
 }
 
 impl<'a> Assembly<'a> {
-    /// Starts no server yet, because the first segment decides its options.
+    /// Creates the assembly. It starts no server yet, because the first segment determines the server's options.
     pub(super) fn new(manager: &'a Manager, backup: &Backup, version: Version) -> Self {
         let config = manager.effective_config();
         let mut own = options::merge(&backup.settings, &config);
@@ -89,7 +89,7 @@ impl<'a> Assembly<'a> {
         self.server_with(&options).await
     }
 
-    /// Returns the server for good.
+    /// Consumes the assembly, and returns the running server, the changed table engines and the status of the events.
     pub(super) async fn into_server(mut self) -> Result<(Offline, Engines, Enabled)> {
         self.server().await?;
         let server = self.server.ok_or_else(|| Kind::LocalFailure.error("the server has not started"))?;
@@ -112,7 +112,8 @@ impl<'a> Assembly<'a> {
         Ok(server)
     }
 
-    /// Replays the archive of a plan, or only its first `batches`. The next batch is prepared while the server applies one.
+    /// Replays the archive of a plan, or only its first `batches`. The next batch is downloaded while the server
+    /// applies the current one.
     pub(super) async fn replay(&mut self, repository: &Repository, plan: &Plan, batches: usize) -> Result<()> {
         let (manager, mut replay) =
             (self.manager, Replay::new(repository, plan, self.version).await?.merging(self.merges));
@@ -148,7 +149,7 @@ impl<'a> Assembly<'a> {
         Ok(())
     }
 
-    /// Returns the replayed [`estimate::units`] per second, if there were enough to tell.
+    /// Returns the replayed [`estimate::units`] per second, or `None` if there were too few to measure.
     pub(super) fn rate(&self) -> Option<u64> {
         let (units, took) = self.work;
         (u128::from(units) * 1000).checked_div(took.as_millis()).filter(|_| is_substantial(units))?.try_into().ok()

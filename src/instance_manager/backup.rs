@@ -1,7 +1,7 @@
 //! Implements `baton instance backup`, the program of a backup Job.
 //!
-//! It clones a replica, starts a server on the copy, waits until the primary has confirmed the copy's transactions, and
-//! uploads it. The manifest is written last, so a Job that dies before that leaves no backup.
+//! The Job clones a replica, starts a server on the copy, waits until the primary has confirmed the copy's
+//! transactions, and uploads the copy. The manifest is written last, so a Job that dies before that leaves no backup.
 
 mod contents;
 mod copy;
@@ -56,7 +56,7 @@ pub(crate) struct Order {
     pub(crate) keep: bool,
     /// Maximum rate of the clone in MiB per second, or 0 for none.
     pub(crate) rate_mib: u64,
-    /// The moment whose restore is tested in place of making a backup.
+    /// The target of a restore test that runs instead of a backup.
     pub(crate) test_only: Option<Target>,
     /// Time at which a test gives up, so that the Job can still report its backup.
     pub(crate) deadline: Option<Timestamp>,
@@ -71,7 +71,7 @@ struct Job<'a> {
     version: Version,
 }
 
-/// The primary's confirmation of a copy.
+/// The state of the primary and of the archive when the primary was seen to have all of the copy's transactions.
 struct Confirmation {
     time: Timestamp,
     epoch: u64,
@@ -139,7 +139,8 @@ impl Job<'_> {
         pending().await
     }
 
-    /// Returns the backup that was made or tested. It is stored before its test, which can take much longer.
+    /// Returns the backup that was made or tested. A new backup is committed before its test, which can take much
+    /// longer.
     async fn run(&self, outcome: &mut test::Outcome) -> Result<Backup> {
         if let Some(target) = &self.order.test_only {
             return Box::pin(test::of_target(self, target, outcome)).await;
@@ -155,7 +156,7 @@ impl Job<'_> {
         Ok(backup)
     }
 
-    /// Does everything except writing the manifest.
+    /// Clones a donor, waits for the primary's confirmation and uploads the copy. The caller writes the manifest.
     async fn upload(&self) -> Result<(Backup, Measured)> {
         let (settings, began) = Box::pin(copy::run(self)).await?;
         let (id, progress) = (format::backup_id(began), &self.manager.progress);
@@ -220,10 +221,10 @@ impl Job<'_> {
         }
     }
 
-    /// Waits until the primary has all of the copy's transactions. A replica applies a transaction before the primary
-    /// has its ACK, and may also have errant ones.
+    /// Waits until the primary's `gtid_executed` has all of the copy's transactions. A replica can apply a transaction
+    /// before the primary has received its semi-sync ACK, and may also have errant transactions.
     async fn confirm(&self, gtids: &GtidSet) -> Result<Confirmation> {
-        // The timeline is read first, so that it covers no failover after the confirmation.
+        // Read the timeline first, so that a failover after the confirmation counts as later than the backup.
         let (timeline, archive_bytes) = match head::read(&self.repository).await {
             Err(error) if error.kind == Kind::RepositoryDamaged => (0, 0),
             head => head?.map_or((0, 0), |head| (head.end.void.len(), head.checkpoint.bytes)),

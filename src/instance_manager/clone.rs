@@ -31,14 +31,14 @@ use crate::{
 };
 
 const POLL: Duration = Duration::from_secs(1);
-/// Time without progress after which the clone ends if the donor does not respond. MySQL itself would keep waiting.
+/// Time without progress after which the clone is aborted if the donor does not respond. MySQL would keep waiting.
 const DONOR_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time without progress after which the clone ends in any case.
+/// Time without progress after which the clone is aborted in any case.
 const STALL_TIMEOUT: Duration = Duration::from_secs(600);
-/// The error for data that does not fit. Its text has the free space, which changes.
+/// The error for data that does not fit on the volume. Its text is not reported, because the free space in it changes.
 const ER_CLONE_DISK_SPACE: u16 = 3868;
 
-/// The settings in which the clone of a new instance and that of a backup differ.
+/// The settings that differ between the clone for a new instance and the clone for a backup.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
     /// The field of the spec that sets the size of the volume.
@@ -146,7 +146,8 @@ async fn watch(manager: &Manager, sql: &mut Sql, donor: &Donor) -> SqlError {
         sleep(POLL).await;
         let progress: [u64; 3] = match sql.rows(PROGRESS).await.and_then(local::first) {
             Ok(row) => row.map(|number| number.parse().unwrap_or_default()),
-            // Without an error number, the caller kills the scratch server, in which the clone may still run.
+            // An error without a MySQL error number makes the caller kill the scratch server, where the clone may still
+            // run.
             Err(error) => return SqlError::other(format!("failed to read its progress: {error}")),
         };
         if progress != last {

@@ -1,5 +1,5 @@
-//! Changes the options of the running server. MySQL does not tell which variables are dynamic, so each change is tried
-//! with `SET GLOBAL`.
+//! Changes the options of the running server. MySQL does not report which variables are dynamic, so each change is
+//! tried with `SET GLOBAL`.
 
 use std::{collections::BTreeSet, io, path::PathBuf};
 
@@ -27,21 +27,22 @@ use crate::{
 
 /// Errors for an option that is read-only, is not a variable, or is only a session variable.
 const NOT_DYNAMIC: [u16; 3] = [1238, 1193, 1228];
-/// Errors that say nothing about the value: a shutdown, a lock wait timeout, a killed statement, and a resize of the
-/// buffer pool that is still running.
+/// Errors that do not mean that the value is wrong: a shutdown, a lock wait timeout, a killed statement, and a resize
+/// of the buffer pool that is still running.
 const TRANSIENT: [u16; 4] = [1053, 1205, 1317, 3174];
 const ER_WRONG_TYPE_FOR_VAR: u16 = 1232;
-/// Warnings with which MySQL replaces a value by another.
+/// Warnings that mean that MySQL has set another value than the requested one.
 const ADJUSTED: [&str; 2] = ["1292", "1210"];
 
-/// The user's options. They are kept in the run directory, and replace those of the pod after a container restart.
+/// The user's options. They are stored in the run directory, and override those in the pod spec after a container
+/// restart.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Stored {
     /// The options that the manager was last given.
     pub(super) given: Config,
-    /// The same, but with the earlier value of each option that MySQL rejected. The server starts with these.
+    /// `given`, but with the previous value of each option that MySQL rejected. The server starts with these.
     pub(super) effective: Config,
-    /// The reason why the two differ.
+    /// The reason why `effective` differs from `given`.
     pub(super) problem: Option<Problem>,
 }
 
@@ -86,7 +87,8 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
             let effective = with_values_of(&given, &before, rejected.keys());
             let mut problem = rejection(rejected);
             let merged = options::of_server(settings, &inherited, &effective);
-            // An unknown option looks like one that needs a restart. It must not keep the server from starting again.
+            // `SET GLOBAL` cannot tell an unknown option from one that needs a restart. Validate the options, because
+            // an unknown one would keep the server from starting again.
             let valid = if merged == *live { Ok(()) } else { settings.image.validate(&merged).await };
             let effective = if valid.is_ok() { effective } else { only_applied };
             problem = problem.or(valid.err());
@@ -107,7 +109,8 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
     result.map(drop).map_err(|error| format!("failed to change the options: {error}"))
 }
 
-/// Sets every option in which `live` differs from `wanted`, and updates `live`. Returns the reason for each rejected one.
+/// Sets every option in which `live` differs from `wanted`, and updates `live`. Returns the reason for each rejected
+/// one.
 async fn set_all(manager: &Manager, live: &mut Config, wanted: &Config) -> Result<Config, SqlError> {
     let mut sql = manager.connect().await?;
     let (mut names, mut rejected) = (differing(live, wanted), Config::new());
@@ -130,7 +133,8 @@ async fn set_all(manager: &Manager, live: &mut Config, wanted: &Config) -> Resul
 async fn set(sql: &mut Sql, name: &str, wanted: &Config) -> Result<Outcome, SqlError> {
     let system = "SYSTEM".to_owned();
     let (name, value) = match (options::strict(name), wanted.get(name)) {
-        // The variable has another name than the option. A server with an unknown zone would not start.
+        // The variable has another name than the option. Setting it also checks the zone, because a server with an
+        // unknown zone would not start.
         ("default_time_zone", value) => ("time_zone", value.or(Some(&system))),
         // `DEFAULT` would be the collation with which the server started.
         (COLLATION, None) => (CHARACTER_SET, wanted.get(CHARACTER_SET)),

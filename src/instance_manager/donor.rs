@@ -26,7 +26,8 @@ const CONNECT_MS: u64 = 10_000;
 /// Timeout for a query, in milliseconds. Listing the tables of a large server is slow.
 const QUERY_MS: u64 = 60_000;
 
-/// The global privileges that the account needs. Without `SELECT`, a table that the clone would lose could stay hidden.
+/// The global privileges that the clone account needs. Without `SELECT`, `information_schema` could hide a table that
+/// the clone would lose.
 const PRIVILEGES: [&str; 2] = ["BACKUP_ADMIN", "SELECT"];
 
 const SYSTEM_FILES: &str = "innodb_data_file_path";

@@ -1,7 +1,7 @@
 //! Handles the tables of a restored server that do not use InnoDB.
 //!
-//! A backup has no rows of a MEMORY table, so an archived `UPDATE` of one would stop the replay. During the replay such a
-//! table therefore uses BLACKHOLE, which accepts every change.
+//! A backup has no rows of a MEMORY table, so an archived `UPDATE` of one would stop the replay. During the replay such
+//! a table therefore uses BLACKHOLE, which accepts every change.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::{
 /// Number of names in a note.
 const LISTED_MAX: usize = 5;
 
-/// The tables that have lost their rows, and those that never had any.
+/// The MEMORY tables, whose rows the backup lacks, and the tables that already used BLACKHOLE.
 #[derive(Debug, Default)]
 pub(super) struct Engines {
     emptied: BTreeSet<String>,
@@ -40,7 +40,7 @@ impl Engines {
         Ok(())
     }
 
-    /// Converts the tables to InnoDB, because a clone copies no others. Returns notes for the status.
+    /// Converts the tables to InnoDB, because a clone copies no other engine. Returns notes for the status.
     pub(super) async fn finish(self, server: &mut Offline) -> Result<Vec<String>> {
         let (mut converted, mut notes) = (Vec::new(), Vec::new());
         for (name, engine) in tables(server).await? {
@@ -68,7 +68,7 @@ async fn tables(server: &mut Offline) -> Result<Vec<(String, String)>> {
     Ok(rows.map(|[schema, name, engine]: [String; 3]| (qualified(&schema, &name), engine)).collect())
 }
 
-/// Returns a note with the first of some names.
+/// Returns a note with `heading` and the first few `names`, or `None` if there are no names.
 pub(super) fn list(heading: &str, names: &[String]) -> Option<String> {
     let more = names.len().checked_sub(LISTED_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
     let listed = names[..names.len().min(LISTED_MAX)].join(", ");

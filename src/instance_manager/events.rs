@@ -1,12 +1,12 @@
-//! Gives the scheduled events of a copy the status that they have on the primary. A replica has all of them disabled, and
-//! an applier disables each one that it creates or alters.
+//! Gives the scheduled events in a copy the status that they have on the primary. On a replica all of them are
+//! `REPLICA_SIDE_DISABLED`, and an applier disables each event that it creates or alters.
 
 use std::collections::BTreeMap;
 
 use super::offline::{LONG, Offline};
 use crate::{backup::Result, mysql::dialect::events};
 
-/// Whether each event is enabled, by database and name in lower case. It lacks the events that only a primary may run.
+/// Whether each event is enabled, by database and lower-case name. `REPLICA_SIDE_DISABLED` events are omitted.
 pub(super) type Enabled = BTreeMap<(String, String), bool>;
 
 /// Parses the result of [`events::LIST`].

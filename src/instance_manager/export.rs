@@ -26,8 +26,8 @@ pub(super) struct Job {
     task: JoinHandle<Result<(), String>>,
 }
 
-/// Starts the export unless one is running, and returns its state. A result is returned once. A later request runs the
-/// export again, which only verifies the files if they exist.
+/// Starts the export unless one is running, and returns its state. Each result is returned only once. A later request
+/// runs the export again, which only verifies the files if they exist.
 pub(super) async fn poll(manager: &Manager, request: Export) -> ExportState {
     let mut current = manager.export.lock().await;
     current.take_if(|job| job.request != request && job.task.is_finished());

@@ -1,4 +1,4 @@
-//! The layout of the volume and of the run directory, and file operations that survive a crash.
+//! The layout of the volume, and file operations that survive a crash.
 
 use std::{
     fs::{self, File},
@@ -48,7 +48,8 @@ impl Volume<'_> {
         self.0.join("files")
     }
 
-    /// Returns the directory for `tmpdir`. On the node's disk, a large `ALTER TABLE` would get the pod evicted.
+    /// Returns the directory for `tmpdir`. On the node's ephemeral storage, a large `ALTER TABLE` would get the pod
+    /// evicted.
     pub(super) fn temporary_files(self) -> PathBuf {
         self.0.join("tmp")
     }
@@ -78,13 +79,13 @@ impl Volume<'_> {
         self.0.join("unflushed")
     }
 
-    /// Returns the file that exists from a power loss until the server has caught up.
+    /// Returns the file that exists from a suspected power loss until the server has caught up.
     pub(super) fn doubt_marker(self) -> PathBuf {
         self.0.join("relay-log-in-doubt")
     }
 
-    /// Checks whether a data directory exists. If that cannot be determined it counts as existing, so that an unreadable
-    /// volume is never initialized.
+    /// Checks whether a data directory exists. If that cannot be determined it counts as existing, so that an
+    /// unreadable volume is never initialized.
     pub(super) fn has_data(self) -> bool {
         !fs::symlink_metadata(self.data()).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }

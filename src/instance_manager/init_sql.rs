@@ -1,4 +1,4 @@
-//! Runs the scripts of `spec.instances.initSql` on a new data directory, before it gets its name.
+//! Runs the scripts of `spec.instances.initSql` on a new data directory, before that is renamed to `data`.
 
 use std::{
     io::{self, BufWriter, Cursor, ErrorKind, Write},
@@ -31,7 +31,7 @@ const ERROR_LEN_MAX: usize = 400;
 pub(super) async fn run(manager: &Manager, scripts: &[Script]) -> Result<(), Problem> {
     let settings = &manager.settings;
     let mut config = manager.effective_config();
-    // A directory below `data` would make the volume look as if it had data.
+    // Drop the options with a path below `data`. Creating that directory would make the volume look initialized.
     config.retain(|_, value| !value.contains(&*settings.volume().data().to_string_lossy()));
     let merged = options::of_server(settings, &Config::new(), &config);
     supervise::prepare(manager, &merged).await.map_err(files::problem)?;
@@ -69,7 +69,7 @@ async fn execute(manager: &Manager, script: &Script) -> Result<(), String> {
     let content = data_encoding::BASE64.decode(script.content.0.as_bytes()).map_err(|error| error.to_string())?;
     let (reader, writer) = io::pipe().map_err(|error| error.to_string())?;
     let child = client.stdin(reader).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn();
-    // The command keeps its end of the pipe open, which would hide the exit of the client from the writer.
+    // `client` holds the read end of the pipe. While that is open, the writer would not notice that `mysql` has exited.
     drop(client);
     let child = child.map_err(|error| format!("failed to run mysql: {error}"))?;
     let (output, copied) = tokio::join!(child.wait_with_output(), files::blocking(move || feed(content, writer)));
@@ -93,7 +93,8 @@ fn feed(content: Vec<u8>, client: impl Write) -> io::Result<Rules> {
     sql_script::copy(text, BufWriter::new(client), &mut rules).map(|()| rules)
 }
 
-/// Returns the client's error, such as `ERROR 1064 (42000) at line 3: ...`. The part after the line can quote the script.
+/// Returns the client's error, such as `ERROR 1064 (42000) at line 3: ...`. For a `secret` script it ends at the line
+/// number, because the rest can quote the script.
 fn describe(stderr: &str, secret: bool) -> String {
     let error = stderr.find("ERROR").map_or(stderr, |start| &stderr[start..]);
     let error = if secret { error.split([':', '\n']).next().unwrap_or_default() } else { error };

@@ -57,8 +57,8 @@ fn hash(path: &Path) -> io::Result<u64> {
     }
 }
 
-/// Copies under a temporary name first, so that the target may be in use. The volume may be full, so an equal file is
-/// kept, and another one is deleted first.
+/// Copies a file under a temporary name and renames it, so that the target may be in use. The volume may be full, so an
+/// identical target is kept, and a different one is deleted first.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let partial = to.with_file_name(".partial");
     let copy = || {

@@ -29,8 +29,8 @@ pub(super) struct Manager {
     pub(super) settings: Settings,
     /// The manager's own account.
     pub(super) login: Login,
-    /// The merged options that are in effect on the running server. The lock keeps a start and a change of the options
-    /// apart.
+    /// The merged options that are in effect on the running server. The lock serializes server starts and option
+    /// changes.
     pub(super) live_options: AsyncMutex<Config>,
     /// Lock for changing the generated accounts.
     pub(super) accounts: AsyncMutex<()>,
@@ -52,7 +52,8 @@ pub(super) struct Manager {
 /// The changing state of a manager.
 #[derive(Debug)]
 pub(super) struct State {
-    /// The report, without what the other fields hold. Its problem is that of the lifecycle.
+    /// The report, without the parts that the other fields hold. Its problem is that of provisioning or starting the
+    /// server.
     pub(super) report: Report,
     /// The user's options.
     pub(super) options: Stored,
@@ -68,13 +69,14 @@ pub(super) struct State {
     pub(super) logs_copied: [u64; 2],
     /// Statements that the next start runs without the binary log.
     pub(super) local_repair: String,
-    /// Whether this process has marked the volume as being written. An earlier mark must stay until it has been read.
+    /// Whether this process has written the volume's `unflushed` marker. The marker of an earlier process must stay
+    /// until `power::begin` has evaluated it.
     pub(super) marked: bool,
     /// The account that the manager uses while its own is damaged.
     substitute: Option<Login>,
     /// The repository of the running restore.
     pub(super) repository: Option<Repository>,
-    /// Receiver of the next order, in [`Phase::Waiting`].
+    /// Channel that passes the operator's next order to `provision`, in [`Phase::Waiting`].
     pub(super) waiting: Option<oneshot::Sender<Order>>,
 }
 
@@ -83,7 +85,7 @@ impl Manager {
     pub(super) fn new(settings: Settings) -> io::Result<Self> {
         let volume = settings.volume();
         let has_data = volume.has_data();
-        // `supervise` reads this file again, and reports an error.
+        // Errors are ignored here. `supervise` reads this file again, and reports them.
         let inherited = files::read_json(&volume.inherited()).ok().flatten().filter(|_| has_data).unwrap_or_default();
         let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
         let restore_notes =
@@ -152,7 +154,7 @@ impl Manager {
         self.update(|state| state.options.effective.clone())
     }
 
-    /// Publishes something that the manager has noticed or done.
+    /// Adds a notice to the report. The operator publishes it as an Event.
     pub(super) fn notice(&self, reason: &str, message: String) {
         tracing::warn!(reason, detail = message, "the instance has a notice");
         let notice = Notice { at_us: Timestamp::now().as_microsecond(), reason: reason.to_owned(), message };
@@ -176,7 +178,8 @@ impl Manager {
         self.update(|state| state.substitute.clone()).unwrap_or_else(|| self.login.clone())
     }
 
-    /// Replaces the manager's own account, or returns to it. `kubectl baton sql` follows.
+    /// Makes the manager log in as `login`, or with `None` as its own account again. Also rewrites the client option
+    /// file, which `kubectl baton sql` uses.
     pub(super) fn substitute(&self, login: Option<Login>) -> io::Result<()> {
         self.update(|state| state.substitute = login);
         let Login { user, password, socket } = self.current_login();

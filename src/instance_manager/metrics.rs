@@ -68,7 +68,7 @@ async fn pairs(sql: &mut Sql, query: &str) -> Result<BTreeMap<String, String>, S
 struct Metrics(BTreeMap<String, String>);
 
 impl Metrics {
-    /// Adds a sample of the metric `mysql_NAME`, unless `value` stands for no number.
+    /// Adds a sample of the metric `mysql_NAME`, unless `value` cannot be converted to a number.
     fn add(&mut self, name: &str, kind: &str, labels: &[(&str, &str)], value: &str) {
         let Some(value) = number(value) else { return };
         let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
@@ -101,7 +101,8 @@ impl Metrics {
         self.add("transaction_isolation", "gauge", &[("level", text("transaction_isolation"))], "1");
     }
 
-    /// Adds a row of `SHOW REPLICA STATUS` under today's names and under the former ones, which most dashboards use.
+    /// Adds a row of `SHOW REPLICA STATUS` under the current column names, and under the `master` and `slave` names
+    /// that most dashboards use.
     fn add_channel(&mut self, row: &[(String, String)]) {
         let text = |column: &str| row.iter().find(|(name, _)| name == column).map_or("", |(_, value)| value.as_str());
         let labels = [

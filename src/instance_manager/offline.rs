@@ -1,4 +1,5 @@
-//! A server without network, events or binary log on a copy of the data: the clone of a backup, or a restored backup.
+//! The offline server: a `mysqld` without network, event scheduler or binary log. It runs on a copy of the data, either
+//! the clone for a backup or a restored backup.
 
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ pub(super) struct Offline {
 }
 
 impl Offline {
-    /// Starts a server on the partial copy of the volume, and removes the replication channels of its donor.
+    /// Starts a server on the volume's `clone` directory, and removes the replication channels of its donor.
     pub(super) async fn start(manager: &Manager, options: &Config) -> Result<Self> {
         let image = &manager.settings.image;
         let login = Login { socket: image.scratch_socket(), ..manager.login.clone() };

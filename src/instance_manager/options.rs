@@ -1,4 +1,5 @@
-//! Builds the option files of the server, of the scratch server, of an offline copy and of the configuration check.
+//! Builds the option files of the server, the scratch server, the offline server, the configuration check and the
+//! client.
 
 use std::{fmt::Write as _, path::Path};
 
@@ -53,7 +54,8 @@ const SCRATCH_RUNNING: &[(&str, &str)] = &[
     ("max_allowed_packet", "1G"),
 ];
 
-/// Options for a copy that no client uses yet. It needs no crash safety, because after a crash it is deleted.
+/// Options for the offline server, which no client uses. It needs no crash safety, because after a crash its data is
+/// deleted.
 const OFFLINE: &[(&str, &str)] = &[
     ("skip_networking", "ON"),
     ("mysqlx", "OFF"),
@@ -67,7 +69,7 @@ const OFFLINE: &[(&str, &str)] = &[
     ("skip_log_bin", "ON"),
     ("gtid_mode", "ON"),
     ("enforce_gtid_consistency", "ON"),
-    // The applier silently skips events that bear its own ID.
+    // The applier silently skips events with its own `server_id`, so use an ID that no source has.
     ("server_id", "4294967295"),
     ("relay_log", "relay"),
     ("replica_preserve_commit_order", "OFF"),
@@ -78,14 +80,15 @@ const OFFLINE: &[(&str, &str)] = &[
     ("innodb_doublewrite", "OFF"),
     ("innodb_flush_log_at_trx_commit", "0"),
     ("performance_schema_instrument", "%=OFF"),
-    // A replay must accept whatever the primary has accepted, under any settings of the session.
+    // A replay must accept every statement that the primary accepted, whatever the session's settings were.
     ("innodb_strict_mode", "OFF"),
     ("loose_mysql_native_password", "ON"),
     ("loose_restrict_fk_on_non_standard_key", "OFF"),
     ("max_heap_table_size", "64G"),
 ];
 
-/// Options for running the user's scripts. After a crash they run again on a new data directory.
+/// Options for running the user's scripts. Durability is off, because after a crash they run again on a new data
+/// directory.
 const SETUP: &[(&str, &str)] = &[
     ("skip_networking", "ON"),
     ("mysqlx", "OFF"),
@@ -143,7 +146,7 @@ pub(super) fn strict(name: &str) -> &str {
     name.strip_prefix("loose_").unwrap_or(name)
 }
 
-/// Selects the options that shape a new data directory.
+/// Selects the options that `mysqld --initialize` fixes in a new data directory.
 pub(super) fn for_new_data(merged: &Config) -> Config {
     let shapes =
         |name| IMMUTABLE.contains(&name) || [CHARACTER_SET, COLLATION, "innodb_data_file_path"].contains(&name);
@@ -252,7 +255,7 @@ impl OptionFile {
         self.add(name, &path.to_string_lossy());
     }
 
-    /// Adds to the user's own `plugin_load_add`, because this option accumulates.
+    /// Adds Baton's plugins. The user's own `plugin_load_add` stays in effect, because this option accumulates.
     fn add_plugins(&mut self) {
         self.add("plugin_load_add", &PLUGINS.join(";"));
     }

@@ -1,5 +1,5 @@
-//! The options that name files and directories. A pasted my.cnf often has paths that do not exist in the container, with
-//! which MySQL would fail to start or silently stop logging.
+//! The options that name files and directories. A pasted my.cnf often has paths that do not exist in the container,
+//! with which MySQL would fail to start or silently stop logging.
 
 use std::path::{Path, PathBuf};
 
@@ -37,7 +37,7 @@ fn is_usable(volume: &Path, name: &str, value: &str) -> bool {
 /// Checks that the user's options name only directories that can be used.
 ///
 /// # Errors
-/// The problem names every option that does not.
+/// A directory cannot be used. The problem names every such option.
 pub(crate) fn check(volume: &Path, config: &Config) -> Result<(), Problem> {
     let unusable = config.iter().filter(|(name, value)| !is_usable(volume, name, value));
     let unusable: Vec<_> = unusable.map(|(name, value)| format!("spec.instances.config.{name} is {value}")).collect();
@@ -53,7 +53,7 @@ pub(crate) fn check(volume: &Path, config: &Config) -> Result<(), Problem> {
     Err(Problem::new(Cause::InvalidConfig, message))
 }
 
-/// Gives every path that `merged` lacks, or that cannot be used, its default.
+/// Sets each path option to Baton's default if `merged` lacks it or names an unusable directory.
 pub(super) fn resolve(settings: &Settings, mut merged: Config) -> Config {
     merged.retain(|name, value| is_usable(&settings.volume, name, value));
     let logs = query_logs::LOGS.iter().map(|log| (log.option, settings.image.run_dir.join(log.file)));

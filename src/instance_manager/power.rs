@@ -1,8 +1,8 @@
 //! Detects that the volume may have lost unflushed writes, as after a power loss.
 //!
-//! A replica sends its semi-sync ACK before it flushes its relay log. After a power loss it may lack confirmed commits, and
-//! a failover must not rely on it. The manager shows that in `sync_relay_log`, until the operator has seen the server
-//! catch up.
+//! A replica sends its semi-sync ACK before it flushes its relay log. After a power loss it may lack confirmed commits,
+//! and a failover must not rely on it. The manager signals this with a special value of `sync_relay_log`, until the
+//! operator has seen the server catch up.
 
 use std::{
     fs::{self, File},
@@ -24,13 +24,13 @@ use crate::{
 const WITNESS: &str = "/dev/shm/baton-witness";
 const VARIABLE: &str = "sync_relay_log";
 
-/// Marks the volume as being written. Returns whether the relay log is in doubt.
+/// Marks the volume as having unflushed writes. Returns whether a power loss may have truncated the relay log.
 pub(super) fn begin(volume: Volume<'_>) -> io::Result<bool> {
     begin_with(volume, Path::new(WITNESS))
 }
 
-/// The volume and the witness get the same token. If the witness still has it later, the node has kept running and the
-/// volume has stayed mounted.
+/// Writes the same random token to the volume's marker and to `witness`. If both still match at the next start, the
+/// node has kept running and the volume has stayed mounted.
 fn begin_with(volume: Volume<'_>, witness: &Path) -> io::Result<bool> {
     let (marker, doubt) = (volume.unflushed_marker(), volume.doubt_marker());
     let token = fs::read_to_string(&marker);
@@ -44,18 +44,18 @@ fn begin_with(volume: Volume<'_>, witness: &Path) -> io::Result<bool> {
     let token = accounts::password()?.0;
     files::write(&marker, &token)?;
     files::sync(&marker).and_then(|()| files::sync(volume.0))?;
-    // Without a witness, every restart of the container counts as a power loss.
+    // If this write fails, the next restart of the container counts as a power loss.
     drop(fs::write(witness, token));
     Ok(doubt.exists())
 }
 
-/// Flushes the volume and removes the mark. No server may be running.
+/// Flushes the volume and removes the `unflushed` marker. No server may be running.
 pub(super) fn end(volume: Volume<'_>) -> io::Result<()> {
     rustix::fs::syncfs(File::open(volume.0)?)?;
     files::remove(&volume.unflushed_marker()).and_then(|()| files::sync(volume.0))
 }
 
-/// Returns the options with which a server starts.
+/// Returns the options with which a server starts. With `in_doubt`, `sync_relay_log` signals the power loss.
 pub(super) fn options(live: &Config, in_doubt: bool) -> Config {
     let mut options = live.clone();
     if in_doubt {
@@ -65,7 +65,7 @@ pub(super) fn options(live: &Config, in_doubt: bool) -> Config {
     options
 }
 
-/// Ends the doubt.
+/// Removes the marker of a power loss, and restores `sync_relay_log` on the running server.
 pub(super) async fn clear(manager: &Manager) -> Result<(), SqlError> {
     let marker = manager.settings.volume().doubt_marker();
     files::blocking(move || files::remove(&marker)).await.map_err(|error| SqlError::other(error.to_string()))?;

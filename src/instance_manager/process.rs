@@ -28,7 +28,7 @@ use crate::{
 const LINE_MAX: u64 = 16 * 1024;
 /// Time to wait for the rest of the log after the process has exited.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time without input or output after which a shutdown counts as hung. A slow one keeps flushing pages.
+/// Time without disk I/O after which a shutdown counts as hung. A slow shutdown keeps flushing pages.
 const IDLE: Duration = Duration::from_secs(30);
 /// Interval between attempts to connect to a starting server.
 const POLL: Duration = Duration::from_millis(50);
@@ -131,7 +131,8 @@ impl Mysqld {
         Ok(server)
     }
 
-    /// Waits until the server accepts `login`. There is no deadline, because crash recovery and upgrades can take hours.
+    /// Waits until the server accepts `login`. There is no deadline, because crash recovery and upgrades can take
+    /// hours.
     pub(super) async fn wait_for(&mut self, login: &Login) -> Result<(), Problem> {
         let attempts = async {
             loop {
@@ -163,8 +164,8 @@ impl Mysqld {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Shuts the server down cleanly, and kills it if that hangs or takes longer than `limit`. Returns whether the shutdown was
-    /// clean. The caller must make sure that no commit waits for an ACK (M1).
+    /// Shuts the server down cleanly, and kills it if that hangs or takes longer than `limit`. Returns whether the
+    /// shutdown was clean. The caller must make sure that no commit waits for a semi-sync ACK (M1).
     pub(super) async fn shut_down(&mut self, limit: Duration) -> bool {
         let pid = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
         let signaled = pid.is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
@@ -206,7 +207,7 @@ fn copy_log(log: PipeReader, errors: &Mutex<Errors>) {
     let (mut log, mut line) = (BufReader::new(log), Vec::new());
     while log.by_ref().take(LINE_MAX).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
         errors.lock().unwrap_or_else(PoisonError::into_inner).note(&String::from_utf8_lossy(&line));
-        // Keep reading if the container's log fails, or the server would block.
+        // Keep reading even if writing to the container's log fails. Otherwise `mysqld` would block on the pipe.
         drop(io::stderr().write_all(&line));
         line.clear();
     }

@@ -59,12 +59,12 @@ pub(super) fn submit(manager: &Manager, order: Order) -> bool {
     })
 }
 
-/// Returns when the volume has a data directory.
+/// Executes the operator's orders until the volume has a data directory.
 pub(super) async fn create_data(manager: &Manager) {
     let (mut scratch, mut ordered, mut backoff) = (None, false, BACKOFF.build());
     let mut restorer = Restorer::default();
     while let Err(problem) = attempt(manager, &mut scratch, &mut ordered, &mut restorer).await {
-        // Flushing the new name can fail after the rename. The data directory must not be created twice.
+        // The `fsync` after the rename can fail. The data directory then exists, and must not be created again.
         if manager.settings.volume().has_data() {
             tracing::warn!(error = problem.message, "failed to flush the name of the new data directory");
             break;
@@ -78,7 +78,7 @@ pub(super) async fn create_data(manager: &Manager) {
     });
 }
 
-/// Waits for `time`, or until the volume has grown, which may be what the last attempt lacked.
+/// Waits for `time`, or until the volume has grown, because the last attempt may have run out of space.
 async fn pause(manager: &Manager, time: Duration) {
     let size = || manager.settings.volume().space().map_or(0, |space| space.total >> 24);
     let before = size();
@@ -109,7 +109,8 @@ async fn attempt(
     let (sender, receiver) = oneshot::channel();
     manager.update(|state| {
         (state.report.phase, state.waiting) = (Phase::Waiting, Some(sender));
-        // The problem of an order stays until an order succeeds. An earlier one was that of the scratch server.
+        // The problem of a failed order stays until an order succeeds. Before the first order, a problem came from the
+        // scratch server, which now runs.
         state.report.problem.take_if(|_| !*ordered);
     });
     let order = tokio::select! {

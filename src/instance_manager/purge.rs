@@ -14,8 +14,8 @@ use crate::{
 /// Maximum number of files that one request purges, so that it returns quickly.
 const FILES_MAX: usize = 200;
 
-/// Purges the oldest files, up to the first that was written within `min_age` or has a transaction outside `replicated`.
-/// The active file has no successor and is never purged.
+/// Purges the oldest files, up to the first that was written within `min_age` or has a transaction outside
+/// `replicated`. The active file has no successor and is never purged.
 pub(super) async fn run(manager: &Manager, replicated: &GtidSet, min_age: Duration) -> Result<(), SqlError> {
     let mut sql = manager.connect().await?;
     let names: Vec<_> = sql.rows(binlog::LIST).await?.into_iter().filter_map(|row| row.into_iter().next()).collect();

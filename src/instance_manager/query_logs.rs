@@ -1,5 +1,5 @@
-//! Copies the slow log and the general log to the container's standard output, and rotates them. MySQL writes these logs
-//! only to regular files.
+//! Copies the slow log and the general log to the container's standard output, and rotates them. MySQL writes these
+//! logs only to regular files.
 
 use std::{
     convert::Infallible,
@@ -17,7 +17,8 @@ use crate::mysql::dialect::instance::server::{REOPEN_GENERAL_LOG, REOPEN_SLOW_LO
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Size from which a log is rotated, in bytes.
 const ROTATE_AT: u64 = 16 << 20;
-/// Maximum number of bytes that are copied in one round. The rest is dropped, so that the file cannot fill the node's disk.
+/// Maximum number of bytes that are copied in one round. The rest is dropped, so that the file cannot fill the node's
+/// disk.
 const ROUND_MAX: u64 = 64 << 20;
 
 /// One of MySQL's query logs.

@@ -42,7 +42,7 @@ impl Relay {
     }
 }
 
-/// An error closes the connection, and the clone reports that.
+/// Copies one connection in both directions. An error closes it, and `CLONE INSTANCE` then reports the failure.
 async fn forward(mut client: TcpStream, donor: SocketAddr) -> io::Result<()> {
     let mut donor = TcpStream::connect(donor).await?;
     client.set_nodelay(true)?;

@@ -1,5 +1,5 @@
-//! Finds and undoes the changes by SQL that would leave a cluster unsafe or stuck. The operator asks for a round every few
-//! seconds, unless the cluster is paused.
+//! Finds and undoes the changes that clients have made with SQL and that would leave a cluster unsafe or stuck. The
+//! operator requests a round every few seconds, unless the cluster is paused.
 
 mod accounts;
 mod tables;
@@ -25,7 +25,7 @@ use crate::{
 
 /// Number of consecutive failed rounds from which the failure is reported.
 const FAILURES_MAX: u32 = 3;
-/// Time for which waiting commits must have blocked a clone or all logins before the server is restarted.
+/// Time for which commits that wait for an ACK must block a clone or all logins before the server is restarted.
 const BLOCKED: Duration = Duration::from_secs(5);
 /// Ratio of the pause after a scan of the tables to the duration of that scan.
 const SCAN_PAUSE_FACTOR: u32 = 50;
@@ -43,12 +43,12 @@ const VARIABLES: [(&str, &str); 4] = [
 pub(super) struct History {
     accounts: accounts::History,
     failures: u32,
-    /// Time since which commits hang while a new instance clones this server.
+    /// Time since which commits have waited for a semi-sync ACK while a new instance clones this server.
     blocked_since: Option<Instant>,
-    /// Time since which commits hang and keep the replicas from logging in.
+    /// Time since which an account statement has waited for a semi-sync ACK and blocked the replicas' logins.
     locked_out_since: Option<Instant>,
-    /// The session that detects this. No new one could log in, and the shared one is closed when its queries of the
-    /// accounts time out.
+    /// The session that detects a lockout. It stays open, because no new session can log in during a lockout. The
+    /// shared session is unsuitable, because it is closed when its account queries time out.
     lockout_session: KeptSession,
     next_scan: Option<Instant>,
 }
@@ -60,7 +60,7 @@ pub(super) fn start(manager: Arc<Manager>, request: Repair) {
         let result = Box::pin(round(&manager, &mut history, &request)).await;
         history.failures = if result.is_ok() { 0 } else { history.failures.saturating_add(1) };
         let error = result.inspect_err(|error| tracing::debug!(%error, "a round of repairs failed")).err();
-        // Other conditions report a server that does not respond.
+        // Report only MySQL errors. Other conditions already report a server that does not respond.
         let lasting = error.filter(|error| error.code.is_some() && history.failures >= FAILURES_MAX);
         manager.update(|state| state.repair_problem = lasting.map(|it| Problem::new(Cause::RepairFailed, it.message)));
     });
@@ -87,7 +87,7 @@ async fn round(manager: &Manager, history: &mut History, request: &Repair) -> Re
     let hangs = sql.rows(COMMITS_HANG).await?.concat() == ["1"];
     history.blocked_since = (hangs && request.is_donor).then(|| history.blocked_since.unwrap_or_else(Instant::now));
     if history.blocked_since.is_some_and(|since| since.elapsed() >= BLOCKED) {
-        // Killing the server confirms no commit. It comes back read-only, and can then be cloned.
+        // SIGKILL confirms none of the waiting commits. The server restarts read-only, and can then be cloned.
         restart(manager, "no semi-sync replica is left, and a clone cannot finish while commits wait for one");
     }
     if hangs {

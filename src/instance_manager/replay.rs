@@ -25,7 +25,7 @@ const STALL: Duration = Duration::from_secs(24 * 3600);
 /// Time for starting or stopping the channel.
 const CHANNEL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Applies a batch, and checks that the server then has exactly the planned transactions. The applier reports no error for
+/// Applies a batch, and checks that the server then has exactly the planned GTID set. The applier reports no error for
 /// transactions that it skips.
 pub(super) async fn apply(manager: &Manager, server: &mut Offline, mut batch: Batch) -> Result<()> {
     while let Some(error) = run(manager, server, &batch).await? {

@@ -1,5 +1,5 @@
-//! Creates a data directory from a backup and the archive. The directory gets its final name only after its GTID set has
-//! been compared with the planned one, so a failed restore can never become a writable server.
+//! Creates a data directory from a backup and the archive. The directory is renamed to `data` only after its GTID set
+//! has been compared with the planned one, so a failed restore can never become a writable server.
 
 mod finish;
 mod source;
@@ -26,7 +26,8 @@ use crate::{
     },
 };
 
-/// Time for which a restore that failed after it began to download is not repeated, unless something has changed.
+/// Time before a restore that failed after starting its download is retried, unless the order or the volume size
+/// changes.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
 /// Number of backups that one restore tries.
 const BACKUPS_MAX: usize = 8;
@@ -43,13 +44,13 @@ pub(super) struct Outcome {
 /// Runs restores, and remembers the last expensive failure.
 #[derive(Debug, Default)]
 pub(super) struct Restorer {
-    /// The order and the size of the volume, the time, and the error.
+    /// The last failed restore: its order and the size of the volume, the time, and the error.
     failed: Option<((RestoreOrder, u64), Instant, Error)>,
 }
 
 impl Restorer {
-    /// Restores into the partial copy of the volume. Returns `None` if the order is automatic, and the repository has shown
-    /// that the cluster has never had a backup.
+    /// Restores into the volume's `clone` directory. Returns `None` if the restore is automatic, and the repository
+    /// shows that the cluster has never had a backup.
     pub(super) async fn run(
         &mut self,
         manager: &Manager,

@@ -39,7 +39,8 @@ impl Scratch {
 
         let [initialize, running] = options::scratch(settings, &options);
         let mut command = image.command("scratch.cnf", &initialize)?;
-        // `root@localhost` gets no password. With `skip_name_resolve` it can log in only over the socket.
+        // `root@localhost` gets no password. It can log in only over the socket, here and on the final server, which
+        // has `skip_name_resolve`.
         command.arg("--initialize-insecure");
         let mut process = Mysqld::spawn(command).map_err(files::problem)?;
         let exit = process.exited().await;

@@ -1,4 +1,5 @@
-//! Extracts the errors from the output of `mysqld`, and turns them into a problem whose text is the same at every retry.
+//! Extracts the errors from the output of `mysqld`, and turns them into a problem whose text is the same at every
+//! retry.
 
 use std::collections::VecDeque;
 
@@ -51,7 +52,7 @@ impl Errors {
     pub(super) fn problem(&self, what: &str) -> Problem {
         let mention = |parts: &[&str]| self.0.iter().any(|error| parts.iter().any(|part| error.contains(part)));
         match () {
-            // The details name offsets and files that differ at every start.
+            // Omit MySQL's messages, which name offsets and files that differ at every start.
             () if mention(&FULL) => Problem::new(
                 Cause::VolumeFull,
                 format!("{what}: the volume is full; increase spec.instances.storage.size"),
@@ -66,7 +67,7 @@ impl Errors {
 fn error_in(line: &str) -> Option<&str> {
     let mut text = match line.split_once("[ERROR] ") {
         Some((_, text)) => text,
-        // These two are written without the logger.
+        // Early startup errors and crash reports have no `[ERROR]` label.
         None if line.starts_with("mysqld: ") && !line.contains("[Warning]") => line,
         None => line.get(line.find("mysqld got signal")?..)?,
     };

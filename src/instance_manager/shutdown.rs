@@ -1,8 +1,8 @@
 //! Stops the server without confirming a commit that no replica has.
 //!
-//! A clean shutdown confirms the commits that wait for a semi-sync ACK (M1 in `docs/mysql-behavior.md`). The server is
-//! therefore shut down cleanly only after `super_read_only` was set, which proves that no commit waits (M4). In every
-//! other case it is killed.
+//! A clean shutdown confirms the commits that wait for a semi-sync ACK to their clients (M1 in
+//! `docs/mysql-behavior.md`). The manager therefore shuts the server down cleanly only after it has set
+//! `super_read_only`, which proves that no commit waits (M4). In every other case it kills the server.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub(super) async fn stop(manager: &Manager, server: Option<Mysqld>) {
     server.kill().await;
 }
 
-/// Fences the server. If no replica can take over, the archiver then gets its last transactions.
+/// Fences the server. If no replica can take over, also waits for the archiver to upload the last transactions.
 async fn prepare(manager: &Manager) -> Result<(), SqlError> {
     drop(within(STEP, manager.query(shutdown::SET_BEGUN)).await);
     let followed = archiver(manager).await.0;
@@ -66,7 +66,8 @@ async fn prepare(manager: &Manager) -> Result<(), SqlError> {
     let followed = alone && (followed || archiver(manager).await.0);
     fence(manager).await?;
     if Role::read(manager).await.is_ok_and(|role| role.has_channel) {
-        // A former primary may still have this on. Its applier would wait for ACKs (M10), and hold up the shutdown.
+        // A former primary may still have `rpl_semi_sync_source_enabled` on. Its applier would then wait for ACKs
+        // (M10), and delay the shutdown.
         drop(within(STEP, manager.query(STOP_AWAITING_ACKS)).await);
     }
     if !followed {
@@ -85,13 +86,13 @@ async fn prepare(manager: &Manager) -> Result<(), SqlError> {
     fence(manager).await
 }
 
-/// Returns whether an archiver follows the server, and whether it has everything.
+/// Returns whether an archiver follows the server, and whether it has archived all of the server's transactions.
 async fn archiver(manager: &Manager) -> (bool, bool) {
     let flags = within(STEP, manager.query(shutdown::ARCHIVER)).await.unwrap_or_default().concat().concat();
     (flags.starts_with('1'), flags == "11")
 }
 
-/// Gives the operator time to move the primary role and the clients away.
+/// Waits for the operator to switch over, and to route the clients to other servers.
 async fn wait_until_unused(manager: &Manager) {
     let Ok(role) = Role::read(manager).await else { return };
     if !role.has_replicas {
@@ -123,7 +124,7 @@ async fn fence(manager: &Manager) -> Result<(), SqlError> {
     within(STEP, manager.query(BLOCK_WRITES)).await.map(drop)
 }
 
-/// Kills the sessions that `offline_mode` leaves, which are those of administrators.
+/// Kills the sessions that `offline_mode` does not end: those of accounts with `CONNECTION_ADMIN` or `SUPER`.
 async fn kill_clients(manager: &Manager) -> Result<(), SqlError> {
     for id in manager.query(CLIENTS).await?.concat() {
         match manager.query(&kill(&id)).await {

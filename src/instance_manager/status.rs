@@ -20,7 +20,7 @@ use crate::{
 /// Time for all queries of one request.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The part that a server plays in replication.
+/// The role of a server in replication.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Role {
     pub(super) read_only: bool,
@@ -28,7 +28,7 @@ pub(super) struct Role {
     /// Whether the receiver and the applier of a channel are running.
     pub(super) replicating: bool,
     pub(super) has_channel: bool,
-    /// Whether a replica is connected. The archiver does not count, because it announces no UUID.
+    /// Whether a replica is connected. The archiver does not count, because it sets no `@replica_uuid`.
     pub(super) has_replicas: bool,
 }
 
@@ -49,8 +49,8 @@ pub(super) async fn is_ready(manager: &Manager) -> bool {
     manager.phase() == Phase::Running && Role::read(manager).await.is_ok_and(|it| it.is_writable() || it.replicating)
 }
 
-/// Returns the current report. If the server or the volume does not respond, its fields keep their last values, except
-/// that the server no longer counts as writable.
+/// Returns the current report. If the server or the volume does not respond, the fields about it keep their last
+/// values, except that the server no longer counts as writable.
 pub(super) async fn report(manager: &Manager) -> Report {
     let mut writable = false;
     let server = async {

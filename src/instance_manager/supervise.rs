@@ -129,7 +129,7 @@ async fn watch(manager: &Manager, process: &mut Mysqld) -> Down {
     }
 }
 
-/// Does what must precede [`Phase::Running`]. Returns `false` if a plugin is not active.
+/// Runs the steps that must precede [`Phase::Running`]. Returns `false` if a plugin is not active.
 async fn complete_start(manager: &Manager) -> Result<bool, SqlError> {
     if manager.query(ACTIVE_PLUGINS).await?.len() < options::PLUGINS.len() {
         return Ok(false);
@@ -141,7 +141,7 @@ async fn complete_start(manager: &Manager) -> Result<bool, SqlError> {
         let removed = files::blocking(move || files::remove(&marker).and_then(|()| files::sync(&root))).await;
         removed.map_err(|error| SqlError::other(error.to_string()))?;
     }
-    // No report of a running server may lack the accounts.
+    // Read the accounts now, so that every report in the phase `Running` includes them.
     status::read_accounts(manager).await?;
     Ok(true)
 }

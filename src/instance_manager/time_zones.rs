@@ -14,7 +14,7 @@ use crate::mysql::{
 };
 
 const ZONEINFO: &str = "/usr/share/zoneinfo";
-/// Size from which the statements so far are sent, in bytes. All of them take several megabytes.
+/// Size in bytes at which the collected statements are sent. The whole output is several megabytes.
 const BATCH: usize = 128 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(600);
 

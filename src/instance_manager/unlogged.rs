@@ -1,7 +1,7 @@
-//! Notices when a client bypasses or resets the binary log of the primary, and records that in `gtid_purged`.
+//! Detects that a client has bypassed or reset the primary's binary log, and records that by adding to `gtid_purged`.
 //!
-//! MySQL keeps that set for good, and it means exactly this: the server has transactions that its binary logs lack. The
-//! operator therefore reports the replicas and replaces them, and the archive starts from a new backup.
+//! MySQL persists `gtid_purged`, and it means that the server has transactions that its binary logs lack. The replicas
+//! lack the added GTIDs, so the operator reports and replaces them, and the archive needs a new backup.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -18,10 +18,10 @@ use crate::{
 };
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Source of the GTIDs that stand for changes without the binary log. No server has this UUID.
+/// Source UUID of the GTIDs that stand for changes which bypassed the binary log. No server has this UUID.
 const UNLOGGED: &str = "ba70ba70-0000-0000-0000-000000000000";
-/// Number of GTIDs that are reserved after a reset, beyond the last one that was seen. Replicas have later ones, which the
-/// server must not use again.
+/// Number of GTIDs that are marked as purged after a reset, beyond the last one that the manager saw. Replicas may have
+/// later GTIDs, which the primary must not reuse.
 const RESERVED: u64 = 10_000_000;
 
 /// The observations of the last round.
@@ -29,7 +29,7 @@ const RESERVED: u64 = 10_000_000;
 struct Seen {
     executed: GtidSet,
     watch: Watch,
-    /// The user whose bypass has not been recorded yet.
+    /// The user whose write with `sql_log_bin = 0` has not been recorded yet.
     writer: Option<String>,
 }
 

@@ -17,8 +17,8 @@ use crate::{
     controllers::tasks::send_if_changed,
 };
 
-/// Serves the endpoint until the process ends, and answers each request with `report`. Returns when the first assignment
-/// has arrived.
+/// Serves the endpoint until the process ends, and answers each request with `report`. Returns when the first
+/// assignment has arrived.
 pub(crate) async fn listen<R: Serialize + Send + 'static>(
     address: SocketAddr,
     tls: PathBuf,

@@ -1,5 +1,5 @@
-//! The HTTP server of the pods that the operator controls, with limits on the number and the duration of connections. The control port requires
-//! a client certificate.
+//! The HTTP server of the pods that the operator controls, with limits on the number and the duration of connections.
+//! The control port requires a client certificate.
 
 use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::http_server::{
 const CONNECTIONS: usize = 64;
 /// Timeout for the TLS handshake, and for the request of a client without a certificate.
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(5);
-/// Age from which a connection takes no further request. The last one gets the same time again.
+/// Age from which a connection accepts no further request. Its last request has the same time again to finish.
 const CONNECTION_AGE: Duration = Duration::from_secs(60);
 /// Delay before retrying after accepting a connection failed.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -31,8 +31,8 @@ pub(crate) async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     bound.map_err(|error| io::Error::new(error.kind(), format!("failed to listen on {address}: {error}")))
 }
 
-/// Serves `router` until the process ends. With `tls`, a folder with `tls.crt`, `tls.key` and `ca.crt`, every client needs a
-/// certificate. The files are read again for each connection.
+/// Serves `router` until the process ends. With `tls`, a folder with `tls.crt`, `tls.key` and `ca.crt`, every client
+/// needs a certificate. The files are read again for each connection.
 pub(crate) async fn serve(listener: TcpListener, tls: Option<PathBuf>, router: Router) {
     let mut tls = tls.map(|folder| {
         Certificates::new(folder.clone(), Clients::NeedCertificate(folder.join("ca.crt")), Duration::ZERO)

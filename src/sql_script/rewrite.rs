@@ -1,5 +1,5 @@
-//! Copies a script to the `mysql` client, statement by statement, with the changes of [`Rules`]. Every statement stays on
-//! its line, so that the client's errors point into the dump.
+//! Copies a script to the `mysql` client, statement by statement, with the changes of [`Rules`]. Every statement stays
+//! on its line, so that the line numbers in the client's errors match the original.
 
 use std::io::{self, Read, Write};
 
@@ -28,7 +28,7 @@ pub(crate) fn copy(input: impl Read, output: impl Write, rules: &mut Rules) -> i
     let mut copy = Rewriter { script: Script::new(input), output, line: 1, unfinished: false, partial: false };
     let result = if rules.kind == Kind::Dump { copy.dump(rules) } else { copy.verbatim(rules) };
     if result.is_err() && copy.partial {
-        // The client executes an unfinished statement when its input ends. This makes it invalid.
+        // The client executes an unfinished statement when its input ends. An open parenthesis makes it a syntax error.
         drop(copy.output.write_all(b"\n("));
     }
     result.and(copy.output.flush())

@@ -63,12 +63,12 @@ impl Rules {
         Self::new(kind, [format!("{ADMINISTRATOR}@%")].into())
     }
 
-    /// Judges a statement by its first part.
+    /// Decides whether a statement runs, and with which edits. `statement` may be only the first part of a long one.
     pub(super) fn judge(&mut self, statement: &[u8]) -> Verdict {
         let Some(first) = tokens(statement).next() else {
             return if self.kind == Kind::Dump { Verdict::Omit } else { Verdict::Run(Vec::new()) };
         };
-        // Most of a dump consists of these, and they never change.
+        // Most of a dump is `INSERT` and `REPLACE`, which never change, so only their first word is tokenized.
         let words: Vec<_> =
             tokens(statement).take(if first.is(&["insert", "replace"]) { 1 } else { usize::MAX }).collect();
         match self.kind {
@@ -147,8 +147,8 @@ impl Rules {
         run(edits)
     }
 
-    /// Gives a view or a stored program to the administrator, unless its definer exists. Outside a dump, the script may
-    /// create a definer that it names, so only `root@localhost` is replaced.
+    /// Makes the administrator the definer of a view or a stored program, unless its definer exists on the server. A
+    /// script other than a dump may create the definers that it names, so there only `root@localhost` is replaced.
     fn definer(&mut self, words: &[Token]) -> Option<Edit> {
         let prefix = ["create", "alter", "or", "replace", "algorithm", "=", "undefined", "merge", "temptable"];
         let start = words.iter().position(|word| !word.is(&prefix))?;
@@ -244,7 +244,7 @@ fn items(words: &[Token]) -> Vec<&[Token]> {
     words.split(separates).collect()
 }
 
-/// Describes the variable of an assignment if setting it would reach only one server.
+/// Describes the variable of a `SET` assignment that a dump must not run, because it would affect only one server.
 fn forbidden(assignment: &[Token]) -> Option<&'static str> {
     let target = assignment.iter().take_while(|word| !word.is(&["=", ":"])).take(2).map(|word| word.text.as_str());
     let target = Vec::from_iter(target).join(".");

@@ -33,7 +33,7 @@ pub(super) enum End {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Gap {
     Newline,
-    /// A comment that ends with its line. This has the first [`LINE_MAX`] bytes.
+    /// A comment that runs to the end of its line, with its first [`LINE_MAX`] bytes.
     Comment(Vec<u8>),
     /// A `DELIMITER` command.
     Delimiter,
@@ -64,8 +64,8 @@ impl<R: Read> Script<R> {
         }
     }
 
-    /// Returns the unread bytes: at least `count`, unless the line or the script ends earlier. The writer of a pipe may wait
-    /// for the result of a line before it sends the next.
+    /// Returns the unread bytes: at least `count`, unless the line or the script ends earlier. It does not wait for
+    /// more than a line, because the writer of a pipe may wait for that line's result before it sends the next.
     fn peek(&mut self, count: usize) -> io::Result<&[u8]> {
         while self.buffer.len() - self.position < count && !self.buffer[self.position..].contains(&b'\n') {
             self.buffer.drain(..self.position);

@@ -41,7 +41,7 @@ pub(super) fn tokens(statement: &[u8]) -> impl Iterator<Item = Token> {
     })
 }
 
-/// Returns the length of what starts at `rest`, and whether it is a token.
+/// Returns the length of the token, comment or whitespace at the start of `rest`, and whether it is a token.
 fn measure(rest: &[u8]) -> (usize, bool) {
     let in_word = |byte: &u8| byte.is_ascii_alphanumeric() || b"_$@.".contains(byte) || !byte.is_ascii();
     match (rest, enclosed(rest)) {

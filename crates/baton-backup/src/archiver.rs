@@ -1,8 +1,9 @@
 //! The archiver, which copies confirmed transactions from the primary's binary log to the repository.
 //!
-//! It works in rounds. Each reads the primary's `gtid_executed`, and then reads the binary log only until it has that
-//! set. A commit enters the set after its semi-sync ACK, so the archive never has a transaction that a lossless failover
-//! can lose. A second loop, `survey`, reads the repository, applies retention and reports what can be restored.
+//! It works in rounds. Each round reads the primary's `gtid_executed`, and then copies the binary log only until the
+//! archive has that set. A commit enters `gtid_executed` after its semi-sync ACK, so the archive never has a
+//! transaction that a lossless failover can lose. A second loop, `survey`, reads the repository, applies retention and
+//! reports what can be restored.
 
 mod continuity;
 mod copy;
@@ -33,14 +34,14 @@ use crate::{
     repository::Repository,
 };
 
-/// Pause after the servers failed. It is short, because a failover takes about a second.
+/// Delay before a retry when no server could be read. It is short, because a failover takes about a second.
 const SOURCE_RETRY: Duration = Duration::from_secs(1);
 /// Pause after any other failure.
 const RETRY: Duration = Duration::from_secs(5);
-/// Time for which a stopped archiver waits for the primary to begin a shutdown too, and to complete one. Both pods are
-/// stopped when a cluster or its namespace is deleted.
+/// Times for which the archiver keeps running after it is asked to stop: the first for the primary to begin its own
+/// shutdown, the second for the primary to complete it. Both pods stop when a cluster or its namespace is deleted.
 const LINGER: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(50));
-/// Time after a write without the binary log for which more are expected.
+/// Time after a write with `sql_log_bin = 0` during which more such writes are expected.
 const BYPASS: Duration = Duration::from_secs(15);
 
 /// An archiver for one cluster.
@@ -50,7 +51,7 @@ pub struct Archiver {
     /// File in which a segment is collected.
     spool: PathBuf,
     state: Mutex<State>,
-    /// Asks for a new survey.
+    /// Signal for the survey loop to read the repository again.
     changed: Notify,
 }
 
@@ -61,11 +62,11 @@ struct State {
     /// Start of the last round that succeeded.
     caught_up: Instant,
     survey_problem: Option<Error>,
-    /// Description of the primary's filter that keeps changes out of its binary log.
+    /// Description of the primary's `binlog_do_db` or `binlog_ignore_db`, if it keeps changes out of the archive.
     filter: Option<String>,
-    /// Time and user of the last write without the binary log.
+    /// Time and user of the last write with `sql_log_bin = 0`.
     bypass: Option<(Instant, String)>,
-    /// The inputs of the expected time of a restore: the newest backup, and the total size of the archive.
+    /// Inputs of the restore time estimate: the newest backup's measurements, and the total size of the archive.
     basis: Option<Basis>,
     bytes: u64,
 }
@@ -112,7 +113,8 @@ impl Archiver {
         }
     }
 
-    /// Returns `false` if the repository could not be opened, and its settings have changed since.
+    /// Archives to the repository of `assignment`, and returns `true` once stopped. If the repository cannot be opened,
+    /// waits for other settings and returns `false`.
     async fn serve(&self, assignment: &Assignment, stop: &CancellationToken) -> bool {
         match Repository::open(&assignment.repository).map(|all| all.history(&assignment.history.id)) {
             Ok(repository) => tokio::select! {
@@ -153,7 +155,7 @@ impl Archiver {
             if let Some(stopped_at) = stopped_at {
                 let limit = if rounds.primary_is_stopping() { LINGER.1 } else { LINGER.0 };
                 let last = self.state().report.sealed || started - stopped_at >= limit;
-                // The primary sees that the archive is done only while the session exists.
+                // The primary reads the archiver's `done` signal from a user variable, so the session must stay open.
                 sleep_until(Instant::now() + SOURCE_RETRY / 4).await;
                 if last {
                     return;
@@ -190,7 +192,7 @@ impl Archiver {
         self.state().report.problem = Some(error);
     }
 
-    /// Reports a position that is stored in the repository. `broken` means that it does not continue the previous one.
+    /// Reports a position that has been stored. `broken` means that the archive has a gap or a break before it.
     fn publish(&self, Log { position, checkpoint, .. }: &Log, broken: bool) {
         let State { report, bytes, .. } = &mut *self.state();
         (report.archived, report.until) = (Some(position.gtids.clone()), Some(position.until));

@@ -23,7 +23,7 @@ const PART_MAX: u64 = 64 << 20;
 const TRANSFERS: usize = 3;
 
 impl Repository {
-    /// Stores what `produce` writes. It runs on another thread.
+    /// Stores the bytes that `produce` writes. `produce` runs on another thread.
     pub(crate) async fn write_blob(
         &self,
         stem: &str,
@@ -126,7 +126,7 @@ impl Write for PartWriter {
         if self.part.len() == PART {
             self.send()?;
         }
-        // Untouched pages of the reservation take no memory.
+        // The reserved capacity takes no physical memory until it is written.
         self.part.reserve_exact(PART - self.part.len());
         self.part.write(&bytes[..bytes.len().min(PART - self.part.len())])
     }

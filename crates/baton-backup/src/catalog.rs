@@ -1,7 +1,7 @@
 //! The content of one history, and the times to which it can be restored. Performs no IO.
 //!
-//! Everything follows from GTID sets. A server can apply a segment if it has the segment's `after`, so a gap, a lost
-//! object and a second archiver need no special case.
+//! Everything is derived from GTID sets. A server can apply a segment if it has executed the segment's `after` set. A
+//! gap, a lost object and a second archiver therefore need no special case.
 
 use std::collections::BTreeSet;
 
@@ -26,10 +26,10 @@ pub struct Catalog {
     pub unfinished: Vec<String>,
     /// Descriptions of the manifests that cannot be read.
     pub damage: Vec<String>,
-    /// The findings of tests and of the archiver.
+    /// The findings that restore tests and the archiver have recorded.
     #[doc(hidden)]
     pub findings: Vec<Finding>,
-    /// The state in the head.
+    /// The archiver's state, as stored in the head.
     #[doc(hidden)]
     pub checkpoint: Checkpoint,
 }
@@ -67,7 +67,7 @@ impl Span {
     }
 }
 
-/// A period to any moment of which the cluster can be restored.
+/// A period within which the cluster can be restored to any moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     /// Earliest time.
@@ -84,12 +84,12 @@ pub(crate) struct Reach<'a> {
     pub(crate) gtids: GtidSet,
     /// The times to which the backup can be restored. `None` until the archive has passed the backup.
     pub(crate) range: Option<Range>,
-    /// The last time that the backup restores exactly, if a finding limits that.
+    /// The last time that the backup restores exactly, if a finding or a binary log filter sets a limit.
     pub(crate) exact_until: Option<Timestamp>,
 }
 
 impl Reach<'_> {
-    /// Returns the part of the range that gives exactly the data of its time.
+    /// Returns the part of the range for which a restore gives exactly the data that the primary had.
     fn exact(&self) -> Option<Range> {
         let Range { from, until } = self.range?;
         let until = self.exact_until.map_or(until, |limit| limit.min(until));
@@ -97,12 +97,12 @@ impl Reach<'_> {
     }
 }
 
-/// The transactions that each lossy failover has lost.
+/// The void transactions: for each lossy failover, the archived transactions that the new primary lacked.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Void(pub(crate) Vec<GtidSet>);
 
 impl Void {
-    /// Returns the void transactions of something that was written in `timeline`.
+    /// Returns the transactions that are void for a backup or a segment that was written in `timeline`.
     pub(crate) fn since(&self, timeline: usize) -> GtidSet {
         self.0.iter().skip(timeline).fold(GtidSet::default(), |all, lost| all.union(lost))
     }
@@ -120,7 +120,7 @@ impl Catalog {
         self.spans.iter().map(|span| &span.end).max_by_key(|end| (end.sequence, end.until))
     }
 
-    /// Combines the lists of all positions, which differ if two archivers have run.
+    /// Merges the `void` lists of all positions. They differ if two archivers have run at the same time.
     pub(crate) fn void(&self) -> Void {
         let mut all: Vec<GtidSet> = Vec::new();
         for (timeline, lost) in self.spans.iter().flat_map(|span| span.end.void.iter().enumerate()) {
@@ -170,7 +170,7 @@ impl Catalog {
                 continue;
             }
             let end = void.surviving(&span.end);
-            // If the archive never has all of the backup, a failover has lost the rest before it was archived.
+            // If the archive never contains the backup's GTID set, a failover lost some of it before it was archived.
             if end.contains(&backup.gtids) && span.end.until >= backup.time {
                 let until = reach.range.map_or(span.end.until, |range| range.until.max(span.end.until));
                 reach.range = Some(Range { from: backup.time, until });
@@ -181,7 +181,7 @@ impl Catalog {
         reach
     }
 
-    /// Checks whether a backup leads to the latest known state of the cluster.
+    /// Checks whether a backup and the archive restore the latest known state of the cluster.
     pub(crate) fn is_current(&self, reach: &Reach<'_>) -> bool {
         self.end().is_none_or(|end| {
             let archived = self.void().surviving(end);
@@ -190,7 +190,8 @@ impl Catalog {
         })
     }
 
-    /// Returns the catalog as it was before each loss of transactions, oldest first. The data of those times had them.
+    /// Returns the catalog as it was before each loss of transactions, oldest first. A restore to a time before a loss
+    /// must include the transactions that were lost later.
     pub(crate) fn before_losses(&self) -> impl Iterator<Item = Self> {
         let mut timelines = BTreeSet::from_iter(self.spans.iter().map(|span| span.end.void.len()));
         timelines.pop_last();

@@ -1,4 +1,4 @@
-//! Decides for each archived transaction whether a restore applies it, and where the restore ends. Performs no IO.
+//! Decides for each archived transaction whether a restore applies it, and where the restore stops. Performs no IO.
 
 use baton_core::model::gtid::GtidSet;
 use baton_mysql::binlog::transactions::Transaction;
@@ -36,7 +36,7 @@ pub(crate) struct Cutter {
     all_void: Void,
     /// The void transactions of the current segment.
     void: GtidSet,
-    /// The primary's transactions at the current place in the segment.
+    /// The primary's GTID set at the current position in the segment.
     seen: GtidSet,
 }
 
@@ -59,7 +59,7 @@ impl Cutter {
         }
     }
 
-    /// Starts a segment. The applier itself would not notice missing transactions.
+    /// Starts a segment, and fails if transactions are missing before it. MySQL's applier would not notice the gap.
     pub(crate) fn begin(&mut self, segment: &Segment) -> Result<()> {
         (self.void, self.seen) = (self.all_void.since(segment.end.void.len()), segment.after.clone());
         let missing = segment.after.subtract(&self.void).subtract(&self.planned);
@@ -110,7 +110,7 @@ impl Cutter {
         }
     }
 
-    /// Checks, after the last segment, that no segment has vanished since the plan was made, and that a target GTID was found.
+    /// Checks, after the last segment, that no planned segment has vanished and that a target GTID was found.
     pub(crate) fn finish(&self) -> Result<()> {
         let missing = self.reachable.subtract(&self.planned);
         match &self.target {

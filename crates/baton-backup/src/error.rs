@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// Result of an operation on a repository.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Kind of failure. Its name is the reason of a condition.
+/// Kind of failure. The variant's name becomes the `reason` of a status condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     /// The repository's settings, its key or the image cannot be used.
@@ -21,7 +21,7 @@ pub enum Kind {
     RepositoryDamaged,
     /// This backup cannot be restored, but an older one may.
     BackupUnusable,
-    /// No backup and archive lead to the requested moment.
+    /// No backup, with the archive, can restore the requested moment.
     TargetUnreachable,
     /// The cluster's servers cannot be read.
     SourceUnavailable,

@@ -12,13 +12,13 @@ use crate::{
 
 /// Number of bytes of the archive that take about as long to apply as one transaction.
 const BYTES_PER_UNIT: u64 = 1024;
-/// The rates per second that apply until they have been measured.
+/// The rates per second that are assumed until a backup has measured them.
 const ASSUMED_UNITS: u64 = 4000;
 const ASSUMED_BYTES: u64 = 50 << 20;
-/// Number of the newest backups that are searched for a measured replay.
+/// Number of backups, newest first, that are searched for a measured replay rate.
 const SEARCHED: usize = 8;
 
-/// Returns the work of a replay.
+/// Returns the work of a replay in units: one for each transaction, and one for each KiB.
 #[must_use]
 pub fn units(transactions: u64, bytes: u64) -> u64 {
     transactions.saturating_add(bytes / BYTES_PER_UNIT)
@@ -30,11 +30,11 @@ pub fn units(transactions: u64, bytes: u64) -> u64 {
 pub struct Measured {
     /// Total size of the archive when the copy was complete.
     pub archive_bytes: u64,
-    /// Time of the download in a test, and otherwise of the upload, in milliseconds.
+    /// Duration of the download if the Job ran a restore test, and otherwise of the upload, in milliseconds.
     pub transfer_ms: u64,
-    /// Time in which a server has started on the data and shut down, in milliseconds.
+    /// Time that `mysqld` took to start on the copy, in milliseconds.
     pub start_ms: u64,
-    /// The [`units`] that a server has replayed per second, if the archive had enough.
+    /// The [`units`] that a server replayed per second. `None` if the archive had too little to measure.
     pub units_per_second: Option<u64>,
 }
 
@@ -81,13 +81,13 @@ impl Basis {
         Ok(backups.last().map(|newest| Self::new(newest, &all)))
     }
 
-    /// `measured` is ordered newest first.
+    /// Creates the basis from `measured`, which is ordered newest first.
     fn new(newest: &Entry, measured: &[Option<Measured>]) -> Self {
         let own = measured.first().copied().flatten();
         Self {
             gtids: newest.manifest.gtids.clone(),
             archive_bytes: own.map(|it| it.archive_bytes),
-            // A server starts once for the replay, and once for the clients.
+            // A restore starts `mysqld` twice: for the replay, and for the clients.
             backup_ms: own.map_or(newest.manifest.data_bytes / (ASSUMED_BYTES / 1000), |it| {
                 it.start_ms.saturating_mul(2).saturating_add(it.transfer_ms)
             }),
@@ -100,7 +100,7 @@ impl Basis {
         }
     }
 
-    /// Returns the time for restoring the end of an archive with these transactions and this total size.
+    /// Returns the estimated seconds for restoring to the end of an archive with this GTID set and this total size.
     pub(crate) fn seconds(&self, archived: &GtidSet, bytes: u64) -> u64 {
         let work =
             units(archived.subtract(&self.gtids).count(), bytes.saturating_sub(self.archive_bytes.unwrap_or(bytes)));

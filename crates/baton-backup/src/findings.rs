@@ -1,5 +1,5 @@
-//! Records what the GTID sets cannot show: a backup that has failed its test, and a break in the content of the history.
-//! The name of the object holds the whole finding, so that one listing reads all.
+//! Findings record what GTID sets cannot show: a backup that failed its restore test, or a break after which the
+//! archive lacks changes. The object's name holds the whole finding, so that one listing reads them all.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -17,19 +17,19 @@ const REJECTED: &str = "rejected";
 pub enum Finding {
     /// The backup with this ID has failed its test.
     Rejected(String),
-    /// Earlier backups and the archive do not give the exact data of later times.
+    /// The earlier backups and the archive do not restore later times exactly.
     Break {
         /// The backups whose IDs sort before this text are affected.
         before: String,
-        /// The last time that they restore exactly.
+        /// The last time that the affected backups restore exactly.
         after: Timestamp,
-        /// UUID of the server that alone has the changes, if its replicas lack them.
+        /// UUID of the server that has the changes, if its replicas lack them.
         only_on: Option<String>,
     },
 }
 
 impl Finding {
-    /// Returns a break that affects every backup that has started.
+    /// Returns a break that affects every backup that has started by now.
     #[must_use]
     pub fn now(after: Timestamp, only_on: Option<String>) -> Self {
         Self::Break { before: format::id_start(Timestamp::now() + SignedDuration::from_secs(1)), after, only_on }
@@ -57,7 +57,7 @@ impl Finding {
         })
     }
 
-    /// Stores the finding. `reason` is for people, and must not name any data.
+    /// Stores the finding. `reason` is a description for users. It is not encrypted, so it must not reveal any data.
     ///
     /// # Errors
     /// The request fails.

@@ -14,7 +14,7 @@ pub const FORMAT: u32 = 1;
 pub(crate) const HISTORY: &str = "history.json";
 /// Name of the [`Head`].
 pub(crate) const HEAD: &str = "head.json";
-/// Directory of the heads in a store that keeps or refuses what is overwritten.
+/// Directory of the heads, for a store that versions objects or refuses to overwrite them.
 pub(crate) const HEADS: &str = "heads";
 /// Directory of the findings.
 pub(crate) const FINDINGS: &str = "findings";
@@ -70,7 +70,7 @@ pub struct Part {
     pub sha256: String,
 }
 
-/// A data directory from which a server has started. The manifest is written last.
+/// The manifest of a backup, which is a data directory on which `mysqld` has started. The manifest is written last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Backup {
@@ -84,7 +84,7 @@ pub struct Backup {
     pub time: Timestamp,
     /// Epoch of the primary that confirmed the backup's transactions.
     pub epoch: u64,
-    /// Length of [`Position::void`] at that moment. Only later entries apply to this backup.
+    /// Length of [`Position::void`] when the primary confirmed them. Only later entries apply to this backup.
     pub timeline: usize,
     /// Version of the `mysqld` that last opened the data directory.
     pub version: String,
@@ -102,10 +102,11 @@ pub struct Backup {
     pub data: Blob,
 }
 
-/// A moment in the life of the cluster, as the archiver has followed it.
+/// A position of the archive: the state of the primary at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// The last used sequence number. Segments with consecutive numbers have no gap, void, new epoch or new key between them.
+    /// The last used sequence number. Between segments with consecutive numbers there is no gap, no loss of
+    /// transactions, and no change of epoch or encryption key.
     pub sequence: u64,
     /// The primary's transactions at this moment, including those before the archive began and those in its gaps.
     pub gtids: GtidSet,
@@ -115,10 +116,10 @@ pub struct Position {
     pub epoch: u64,
     /// Version of the primary.
     pub version: String,
-    /// The archived transactions that each lossy failover has lost. An entry applies to what was written before it, so
-    /// the length of this list is called the timeline.
+    /// The archived transactions that each lossy failover has lost. An entry applies only to the backups and segments
+    /// that were written before it. The length of this list is called the timeline.
     pub void: Vec<GtidSet>,
-    /// The archiver's first sight of the primary in this epoch.
+    /// The primary's state when the archiver first saw it in this epoch.
     #[serde(default)]
     pub start: Option<EpochStart>,
 }
@@ -159,12 +160,12 @@ pub struct Segment {
     pub data: Blob,
 }
 
-/// The manifest of a segment, with the fields that [`Segment`] cannot gain.
+/// A segment's manifest as it is stored: a [`Segment`], plus the fields that cannot be added to that public type.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct StoredSegment {
     #[serde(flatten)]
     pub(crate) segment: Segment,
-    /// The primary's options that change the effect of a transaction, unless they have their defaults.
+    /// The primary's options that affect how a transaction is applied. Those with default values are omitted.
     #[serde(default)]
     pub(crate) options: Option<Config>,
 }
@@ -175,7 +176,7 @@ pub fn backup_id(now: Timestamp) -> String {
     format!("{}-{}", id_start(now), random())
 }
 
-/// Returns a text that sorts after the IDs of the backups that started in an earlier second, and before the others.
+/// Returns a string that sorts after the IDs of the backups that started in an earlier second, and before the others.
 pub(crate) fn id_start(time: Timestamp) -> String {
     time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }

@@ -1,7 +1,8 @@
-//! Writes and reads the end of the archive.
+//! Writes and reads the head, the object that records the end of the archive.
 //!
-//! It is written at every interval. A bucket with a retention policy refuses to overwrite an object, and one with versions
-//! would collect millions of them. In those, each head is a new object, whose name sorts before the earlier ones.
+//! The archiver overwrites the head at every interval. A bucket with a retention policy refuses that, and a bucket with
+//! versioning would collect millions of versions. In such buckets each head is a new object, whose name sorts before
+//! those of the earlier heads.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -29,13 +30,14 @@ pub struct End {
 pub struct Checkpoint {
     /// UUID of the primary.
     pub server: Option<String>,
-    /// The transaction by which the archiver recognizes the history.
+    /// The archived transaction with which the archiver detects that the primary reuses GTIDs.
     pub witness: Option<Witness>,
     /// Time of the last `SET sql_log_bin` on the primary.
     pub log_bin_set_at: Option<String>,
     /// Time since which the primary filters its binary log.
     pub filtered_since: Option<Timestamp>,
-    /// The heads just before the last gaps and losses. No segment shows for how long the primary was idle before those.
+    /// The positions just before the last gaps and losses. They record how long the primary was idle before each, which
+    /// no segment shows.
     pub earlier_ends: Vec<Position>,
     /// Total size of all archived transactions, before compression.
     pub bytes: u64,
@@ -45,7 +47,8 @@ pub struct Checkpoint {
     pub sealed: bool,
 }
 
-/// The last archived transaction that originated on the primary. One that uses its GTID again has another commit time.
+/// The last archived transaction that originated on the primary. A transaction that reuses its GTID has a different
+/// commit time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Witness {
@@ -55,9 +58,9 @@ pub struct Witness {
     pub number: u64,
     /// Original commit time, in microseconds since the Unix epoch.
     pub committed_us: i64,
-    /// UUID of the server on which it was last seen.
+    /// UUID of the server from whose binary log the transaction was last read.
     pub server: String,
-    /// Number of that server's binary log that had it.
+    /// Number of the binary log file that held the transaction on that server.
     pub file: u64,
 }
 
@@ -89,7 +92,7 @@ fn descending(time: Timestamp) -> String {
 /// Writes the heads of one archiver.
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
-    /// Whether the store has shown that it keeps or refuses what is overwritten.
+    /// Whether each head is a new object, because the store has versioned or refused an overwrite.
     appends: bool,
 }
 

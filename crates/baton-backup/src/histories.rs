@@ -1,4 +1,4 @@
-//! Finds the history to read among those below a prefix.
+//! Chooses among the histories below a prefix. A history is the directory with one cluster's backups and archive.
 
 use crate::{
     Kind, Result,
@@ -52,7 +52,7 @@ impl Repository {
         }))
     }
 
-    /// Marks this directory as that of `history`, unless it already is.
+    /// Writes `history.json` for `history`, unless this directory already belongs to that cluster.
     ///
     /// # Errors
     /// A request fails, or the directory belongs to another cluster.
@@ -79,7 +79,7 @@ pub struct Opened {
     pub repository: Repository,
 }
 
-/// Returns the history whose own directory `prefix` is, if it is one.
+/// Returns the history at `prefix`, if `prefix` is itself the directory of a history.
 ///
 /// # Errors
 /// A request fails.
@@ -122,7 +122,7 @@ async fn named(prefix: &Repository, name: &str) -> Result<Vec<History>> {
     Ok(found)
 }
 
-/// Returns the newest history of a cluster with the name of `id`'s, if that is a later one.
+/// Returns the newest history with the same namespace and cluster name as the history `id`, unless that is `id` itself.
 ///
 /// # Errors
 /// A request fails.
@@ -135,17 +135,17 @@ pub async fn successor(prefix: &Repository, id: &str) -> Result<Option<History>>
     Ok(all.iter().find(|history| history.cluster == own.cluster).filter(|newest| newest.id != id).cloned())
 }
 
-/// The way to the newest state of a cluster.
+/// The chain of histories that a restore of a cluster's latest state reads.
 #[derive(Debug, Default)]
 pub struct Lineage {
-    /// The histories, or none if the cluster has never had a backup. The first has backups. Each further one was restored
-    /// from the one before, and ended before its own first backup.
+    /// The histories, oldest first. Empty if the cluster has never had a backup. The first has backups. Each later one
+    /// was restored from the one before it, and ended before its own first backup.
     pub histories: Vec<(Opened, Catalog)>,
     /// IDs of the later histories that have an archive, but neither a backup nor an origin.
     pub unusable: Vec<String>,
 }
 
-/// Finds the way to the newest state of a cluster.
+/// Finds the histories that a restore of a cluster's latest state reads.
 ///
 /// # Errors
 /// A request fails, or the only backups are those of a cluster with this name in another namespace.

@@ -17,7 +17,7 @@ use crate::{
     segments::{self, LAST},
 };
 
-/// Maximum number of unreadable manifests at which a history is still read.
+/// Maximum number of unreadable manifests that are tolerated in a history.
 const DAMAGE_MAX: usize = 1000;
 /// Number of backups or spans that are read at the same time.
 pub(crate) const READS: usize = 8;
@@ -30,7 +30,7 @@ pub async fn head(repository: &Repository) -> Result<Option<Position>> {
     Ok(head::read(repository).await?.map(|head| head.end))
 }
 
-/// Reads the catalog. Damaged objects and those for another key are noted in it.
+/// Reads the catalog. Damaged objects, and those encrypted for another key, are recorded in it and are not an error.
 ///
 /// # Errors
 /// A request fails, or a manifest has a newer format.
@@ -54,7 +54,8 @@ async fn read(repository: &Repository, detail: Detail) -> Result<Catalog> {
     Ok(catalog)
 }
 
-/// Returns a catalog with the head and the findings. The head is read first, so that a listing has every segment before it.
+/// Returns a catalog with only the head and the findings. The head is read before the segments are listed, so that the
+/// listing includes every segment that the head covers.
 pub(crate) async fn start(repository: &Repository) -> Result<Catalog> {
     let (head, findings) = tokio::join!(head::read(repository), findings::list(repository));
     let mut catalog = Catalog { findings: findings?, ..Catalog::default() };
@@ -66,7 +67,7 @@ pub(crate) async fn start(repository: &Repository) -> Result<Catalog> {
     Ok(catalog)
 }
 
-/// Adds the segments with these numbers after those that the catalog has.
+/// Adds the spans of the segments with these sequence numbers, after the catalog's other segments and before its heads.
 pub(crate) async fn add_spans(
     repository: &Repository,
     catalog: &mut Catalog,
@@ -79,8 +80,8 @@ pub(crate) async fn add_spans(
     Ok(())
 }
 
-/// Updates an outline with what has been added at its end and removed at its start. It does not notice the loss of
-/// another object.
+/// Updates an outline with the objects that were added at its end or deleted at its start. It does not detect the loss
+/// of any other object.
 pub(crate) async fn refresh(repository: &Repository, known: &Catalog) -> Result<Catalog> {
     let mut catalog = start(repository).await?;
     let mut ids = repository.directories(BACKUPS).await?;

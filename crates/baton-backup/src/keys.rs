@@ -10,7 +10,7 @@ use age::{Decryptor, Encryptor, Identity, Recipient, pq, x25519};
 
 use crate::{Kind, Result};
 
-/// Level 1 is three times as fast as gzip, and compresses InnoDB pages as well as level 3.
+/// The zstd level. Level 1 is three times as fast as gzip, and compresses InnoDB pages as well as level 3.
 const LEVEL: i32 = 1;
 const BUFFER: usize = 256 * 1024;
 /// Length of an X25519 public key. A post-quantum one is much longer, and its start identifies it.

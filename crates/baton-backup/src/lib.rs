@@ -1,5 +1,5 @@
-//! Baton's backup repository: physical backups and an archive of binary logs in object storage. This crate knows nothing
-//! of Kubernetes and starts no server. `docs/backup-format.md` specifies what it stores.
+//! Baton's backup repository: physical backups and an archive of binary logs in object storage. This crate knows
+//! nothing of Kubernetes and starts no server. `docs/backup-format.md` specifies what it stores.
 //!
 //! | Modules | Job |
 //! | --- | --- |

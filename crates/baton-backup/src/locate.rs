@@ -1,4 +1,4 @@
-//! Plans a restore from only that part of a history which lies near its target.
+//! Plans a restore by reading only the part of a history that is near its target.
 
 use std::time::Duration;
 
@@ -19,18 +19,18 @@ use crate::{
 
 /// Number of backups before the target that are considered.
 const CANDIDATES: usize = 3;
-/// Number of segments that cost less to list than to narrow down.
+/// Number of segments below which listing them all is cheaper than a further bisection.
 const WIDTH: u64 = 400;
 /// Time by which an upload may be late, and by which two clocks may differ.
 const SLACK: SignedDuration = SignedDuration::from_secs(30);
-/// The interval of an archiver that does not record it.
+/// The upload interval that is assumed if the head does not record one.
 const INTERVAL_MS: u64 = 10_000;
 const POLL: Duration = Duration::from_secs(1);
 
-/// Returns the ways to reach a target, newest backup first, without the backups `except`.
+/// Returns the plans that reach a target, newest backup first, without the backups `except`.
 ///
 /// # Errors
-/// A request fails, or there is no way. The message lists what can be restored.
+/// A request fails, or no plan reaches the target. The message lists what can be restored.
 pub async fn plans(repository: &Repository, target: &Target, except: &[String]) -> Result<Vec<Plan>> {
     if let Ok(plans) = near(repository, target, except).await?.plans(target) {
         return Ok(plans);
@@ -71,7 +71,7 @@ pub async fn near(repository: &Repository, target: &Target, except: &[String]) -
             .as_ref()
             .is_none_or(|it| segment.end.until >= it.time || !it.gtids.contains(&void.surviving(&segment.end)))
     };
-    // One more segment tells the time of the archive when the backup has all its transactions.
+    // Include one earlier segment. It shows the archive's end time if the backup already has all archived transactions.
     let from = segments::bisect(repository, 0..=end, WIDTH, follows).await?.start().saturating_sub(1);
     let passes = |segment: &Segment| match target {
         Target::Time(time) => segment.end.until > *time,
@@ -104,7 +104,7 @@ fn precedes(Entry { manifest, .. }: &Entry, target: &Target) -> bool {
     }
 }
 
-/// Reads the last segments and the head, from which an archiver continues. Without those, it reads the newest backups.
+/// Reads the head and the last segments, from which an archiver continues. Without a head, reads the newest backups.
 pub(crate) async fn end(repository: &Repository) -> Result<Catalog> {
     let mut catalog = inventory::start(repository).await?;
     let Some(last) = catalog.end().map(|end| end.sequence) else { return near(repository, &Target::Latest, &[]).await };
@@ -112,8 +112,8 @@ pub(crate) async fn end(repository: &Repository) -> Result<Catalog> {
     Ok(catalog)
 }
 
-/// Waits until the archive has passed `time`, or has the transactions `gtids`. Returns `false` if its archiver does not
-/// get there, because it has stopped or `time` lies in the future.
+/// Waits until the archive has passed `time`, or has the transactions `gtids`. Returns `false` if the archiver has
+/// stopped, or if `time` lies in the future.
 ///
 /// # Errors
 /// A request fails.
@@ -131,7 +131,7 @@ pub async fn wait(repository: &Repository, time: Timestamp, gtids: Option<&GtidS
         let interval = Duration::from_millis(checkpoint.interval_ms.unwrap_or(INTERVAL_MS).min(600_000));
         let (patience, now) = (interval + SLACK.unsigned_abs(), Timestamp::now());
         match last.replace((end.until, end.sequence)) {
-            // The first head may be old already. Each later one shows that the archiver works.
+            // The first head that is read may already be old. Each change of the head shows that the archiver runs.
             None => deadline += patience.saturating_sub(now.duration_since(end.until).try_into().unwrap_or_default()),
             Some(before) if Some(before) != last => deadline = Instant::now() + patience,
             Some(_) => {}

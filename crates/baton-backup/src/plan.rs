@@ -1,4 +1,4 @@
-//! Chooses the backups and segments that lead to a target, from the manifests alone. Performs no IO.
+//! Chooses the backups and segments that restore a target, from the manifests alone. Performs no IO.
 
 use baton_core::model::gtid::GtidSet;
 use jiff::{RoundMode, Timestamp, TimestampRound, Unit};
@@ -12,7 +12,7 @@ use crate::{
 
 /// Maximum number of ranges, and of flaws, that a refusal lists.
 const LISTED_MAX: usize = 4;
-/// Maximum number of ways to one target.
+/// Maximum number of plans for one target.
 const PLANS_MAX: usize = 8;
 
 /// The moment to restore.
@@ -31,7 +31,7 @@ pub enum Target {
     Gtids(GtidSet),
 }
 
-/// One way to reach a target.
+/// One way to restore a target: a backup, and the spans of the archive to replay on it.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The backup to start from, without its list of parts.
@@ -39,10 +39,10 @@ pub struct Plan {
     pub(crate) spans: Vec<Span>,
     pub(crate) void: Void,
     pub(crate) target: Target,
-    /// The time after which the data may differ from the primary's, if the target can lie beyond it.
+    /// The time after which the restored data may differ from the primary's. `None` if the target is not affected.
     #[doc(hidden)]
     pub inexact_after: Option<Timestamp>,
-    /// The transactions that count as applied without having any effect.
+    /// The transactions that the replay records as executed without applying them.
     #[doc(hidden)]
     pub skip: GtidSet,
 }
@@ -64,10 +64,10 @@ impl Range {
 }
 
 impl Catalog {
-    /// Returns the ways to reach a target, newest backup first. A target is never rounded.
+    /// Returns the plans that reach a target, newest backup first. A target is never rounded.
     ///
     /// # Errors
-    /// There is no way. The message lists what can be restored.
+    /// No plan reaches the target. The message lists what can be restored.
     pub fn plans(&self, target: &Target) -> Result<Vec<Plan>> {
         let earlier = || self.before_losses().map(|earlier| earlier.ways(target)).filter(|ways| !ways.is_empty());
         let plans = match target {
@@ -107,17 +107,18 @@ impl Catalog {
         fitting.iter().take(PLANS_MAX).map(plan).collect()
     }
 
-    /// Returns the transactions that the archive begins after.
+    /// Returns the GTID set that a server needs before it can apply the start of the archive.
     #[doc(hidden)]
     #[must_use]
     pub fn beginning(&self) -> Option<&GtidSet> {
         self.spans.first().map(|span| &span.after)
     }
 
-    /// Plans to apply this archive to `backup`, which belongs to another history and has been brought to its beginning.
+    /// Plans to replay this archive on `backup` from another history, which has been rolled forward to this archive's
+    /// start.
     ///
     /// # Errors
-    /// The archive does not lead from its beginning to the target.
+    /// The archive does not reach the target from its start.
     #[doc(hidden)]
     pub fn continuation(&self, backup: &Backup, target: &Target) -> Result<Plan> {
         let gtids = self.beginning().cloned().unwrap_or_default();
@@ -126,7 +127,7 @@ impl Catalog {
         catalog.ways(target).pop().ok_or_else(|| self.refusal(target))
     }
 
-    /// Checks that no unreadable manifest can be that of the last segment.
+    /// Checks that the end of the archive is known. Without a head, an unreadable manifest could be the last segment's.
     fn knows_its_end(&self) -> bool {
         self.damage.is_empty() || self.spans.iter().any(|span| span.names.is_empty())
     }

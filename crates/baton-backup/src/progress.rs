@@ -31,7 +31,7 @@ impl Progress {
         }
     }
 
-    /// Adds to the description that the step waits for `what`, until the result is dropped.
+    /// Adds "waiting for `what`" to the description, until the returned value is dropped.
     pub(crate) fn wait(&self, what: String) -> Arc<String> {
         let what = Arc::new(what);
         *self.awaited.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&what);

@@ -1,8 +1,8 @@
 //! The JSON messages between the operator and the pods that use a repository. They travel over HTTPS with mutual TLS.
 //!
-//! The operator never connects to a repository. It sends the archiver and each backup Job an [`Assignment`] about once a
-//! second, and gets their report in return. A running Job keeps its program when the operator is upgraded, so fields may
-//! only be added, and each needs a default.
+//! The operator never connects to a repository. It sends the archiver and each backup Job an [`Assignment`] about once
+//! a second, and gets their report in return. A running Job keeps its old binary when the operator is upgraded, so
+//! fields may only be added, and each needs a default.
 
 use baton_core::{
     instances::protocol::{Accounts, CloneRequest, Script},
@@ -54,9 +54,9 @@ pub struct Sources {
     pub primary: Option<Server>,
     /// The replicas that are caught up and have neither filters nor errant transactions.
     pub replicas: Vec<Server>,
-    /// Whether the cluster has replicas that are not listed now.
+    /// Whether the cluster has further replicas that do not qualify for `replicas` at the moment.
     pub incomplete: bool,
-    /// Whether a server is joining or being rebuilt. It goes first, because a donor serves one clone at a time.
+    /// Whether a server is joining or being rebuilt. Backups wait for it, because a donor serves one clone at a time.
     pub cloning: bool,
 }
 
@@ -92,7 +92,7 @@ impl Server {
         Source::connect(&address, &options).await.map_err(|error| self.failed(&error))
     }
 
-    /// Reads the position of a server that must be the writable primary. Its transactions are then confirmed.
+    /// Reads the position of the primary, and checks that it is writable. Its transactions are then confirmed commits.
     ///
     /// # Errors
     /// The query fails, or the server is read-only.
@@ -125,8 +125,8 @@ impl Sources {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ArchiveReport {
-    /// Age of the newest moment of the primary that is completely archived, in milliseconds. Until the first upload, it
-    /// is the age of the assignment.
+    /// Time since the last moment up to which all of the primary's commits are archived, in milliseconds. Until the
+    /// first upload, it is the time since the assignment arrived.
     pub lag_ms: u64,
     /// The failure of the last attempt to archive or to read the repository.
     pub problem: Option<Error>,
@@ -139,7 +139,7 @@ pub struct ArchiveReport {
     /// Whether the primary has shut down, and the archive has all its transactions.
     #[doc(hidden)]
     pub sealed: bool,
-    /// The user who is writing without the binary log. A backup must wait until that has ended.
+    /// The user who is writing with `sql_log_bin = 0`. A backup must wait until these writes have stopped.
     #[doc(hidden)]
     pub bypassed_by: Option<String>,
     /// Expected time for restoring the latest state, in seconds.
@@ -175,7 +175,7 @@ pub struct Summary {
 pub enum Need {
     /// The history has no usable backup.
     NoBackup,
-    /// No backup leads to the end of the archive.
+    /// No backup can be rolled forward to the end of the archive.
     Gap,
     /// The primary runs a newer release series than that of the newest backup.
     Upgraded,
@@ -218,7 +218,7 @@ pub struct RestoreRequest {
     pub accounts: Accounts,
 }
 
-/// A [`RestoreRequest`] with the fields that it cannot gain.
+/// A [`RestoreRequest`], plus the fields that cannot be added to that public type.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreOrder {
@@ -231,12 +231,12 @@ pub struct RestoreOrder {
     /// The transactions to leave out.
     #[serde(default)]
     pub skip: GtidSet,
-    /// Set if the cluster restores its own newest state, in place of the request's history and target.
+    /// Set if the cluster restores its own latest state. It then replaces the request's history and target.
     #[serde(default)]
     pub automatic: Option<Automatic>,
 }
 
-/// A cluster that restores itself if it has had backups.
+/// An automatic restore: the cluster restores its latest state if the repository has backups of it.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Automatic {
@@ -244,6 +244,6 @@ pub struct Automatic {
     pub namespace: String,
     /// Name of the cluster.
     pub name: String,
-    /// The scripts for an empty database.
+    /// The scripts that initialize an empty database if there is no backup.
     pub scripts: Vec<Script>,
 }

@@ -1,4 +1,4 @@
-//! Deletes what retention has expired, and what a person names.
+//! Deletes the objects that retention has expired, and the backups and histories that a user asks to delete.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,8 +13,9 @@ use crate::{
     segments,
 };
 
-/// Deletes expired backups and segments. Returns whether there were any. An interrupted call can be repeated. A refusal
-/// for one kind of object does not keep the others, because a retention policy releases each object by its own age.
+/// Deletes expired backups and segments. Returns whether there were any. An interrupted call can be repeated. If the
+/// store refuses to delete one kind of object, the others are still tried, because a bucket's retention policy releases
+/// each object by its own age.
 pub(crate) async fn run(repository: &Repository, catalog: &Catalog, retention: Retention) -> Result<bool> {
     let Some(expired) = retention.expired(catalog, Timestamp::now()) else { return Ok(false) };
     let mut result = Ok(());
@@ -51,8 +52,8 @@ async fn old_segments(repository: &Repository, catalog: &Catalog, expired: &Expi
     Ok(has_old)
 }
 
-/// Returns the names of the findings that are older than every backup. The last one that names a server stays, because
-/// it decides where backups come from.
+/// Returns the names of the findings that are older than every backup. The last finding that names a server is kept,
+/// because it makes backup Jobs clone that server instead of a replica.
 fn old_findings(catalog: &Catalog) -> Vec<String> {
     let oldest = catalog.backups.iter().map(|entry| &entry.manifest.id).min();
     let kept = catalog.findings.iter().rfind(|it| matches!(it, Finding::Break { only_on: Some(_), .. }));
@@ -75,7 +76,8 @@ pub async fn backup(repository: &Repository, id: &str) -> Result<()> {
     Ok(())
 }
 
-/// Deletes a whole history. Its backups go last, so that an interrupted call leaves a history that can still be named.
+/// Deletes a whole history. The archive goes before the backups and `history.json` goes last, so that a user can still
+/// name the history after an interrupted call.
 ///
 /// # Errors
 /// A request fails.

@@ -1,5 +1,5 @@
-//! Turns the segments of a plan into relay logs, one batch at a time. The server's own applier replays them, because the
-//! official images have no `mysqlbinlog`, and the applier is several times as fast.
+//! Turns the segments of a plan into relay logs, one batch at a time. The server's own applier replays them, because
+//! the official images have no `mysqlbinlog`, and the applier is several times as fast.
 
 mod batch;
 
@@ -26,7 +26,7 @@ use crate::{
     segments::{self, Names},
 };
 
-/// Size and number of files from which a batch takes no further segment.
+/// Total size and number of files at which a batch is complete.
 const BATCH_BYTES: u64 = 64 << 20;
 const BATCH_FILES: usize = 1000;
 /// Number of manifests that are read at the same time.
@@ -40,7 +40,7 @@ pub struct Replay {
     repository: Repository,
     server: Version,
     names: VecDeque<Names>,
-    /// The next segments. A damaged one matters only if it lies before the target.
+    /// The manifests of the next segments. A damaged one is an error only if it lies before the target.
     manifests: VecDeque<(String, Result<StoredSegment>)>,
     done: u64,
     total: u64,
@@ -88,8 +88,8 @@ impl Replay {
         Timestamp::from_microsecond(self.cutter.last_commit_us?).ok()
     }
 
-    /// Writes the next relay logs to `folder` as `BASE.000001` and so on, and returns their names. Returns none when the
-    /// target is reached.
+    /// Writes the next relay logs to `folder` as `BASE.000001` and so on, and returns their names. The list is empty
+    /// once the target is reached.
     ///
     /// # Errors
     /// A request fails, a segment is damaged or missing, or a file cannot be written.
@@ -99,7 +99,7 @@ impl Replay {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Like [`Replay::next_batch`], and describes the batch. All its segments have the same options.
+    /// Like [`Replay::next_batch`], but returns the whole batch. All segments of a batch have the same server options.
     ///
     /// # Errors
     /// A request fails, a segment is damaged or missing, or a file cannot be written.
@@ -135,7 +135,7 @@ impl Replay {
         Ok(Some(batch).filter(|batch| !batch.files.is_empty()))
     }
 
-    /// Returns the next segments to download, for as long as they have the options of the batch.
+    /// Returns the next segments to download. Stops at a segment whose server options differ from those of the batch.
     async fn take(&mut self, batch: &mut Batch) -> Result<Vec<(String, Result<StoredSegment>)>> {
         while self.manifests.is_empty()
             && let Some(names) = self.names.front_mut()
@@ -173,7 +173,7 @@ impl Replay {
         spawn_blocking(move || batch.add(segment, path, merges).map(|()| batch)).await?
     }
 
-    /// Adds to an error about damage how far the archive can be restored.
+    /// Adds to an error about a damaged archive the time up to which the archive is intact.
     fn with_alternative(&self, error: Error) -> Error {
         match (error.kind, self.last_commit()) {
             (Kind::RepositoryDamaged, Some(time)) => {

@@ -1,5 +1,5 @@
-//! The options that change the effect of a transaction and that its events do not carry. The archiver records the
-//! primary's with each segment, and the server that replays the segment gets them.
+//! The server options that affect how a transaction is applied, but that its binary log events do not carry. The
+//! archiver records the primary's values with each segment, and the server that replays the segment starts with them.
 
 use baton_core::instances::settings::Config;
 use baton_mysql::{
@@ -38,8 +38,8 @@ pub(crate) async fn read(session: &mut Source) -> Result<Config, SessionError> {
     Ok(changed.map(<(_, _)>::from).chain(libraries.map(|it| (PLUGINS.to_owned(), it))).collect())
 }
 
-/// Returns `own` with the recorded options in place of its own. A manifest is not authenticated, so it can set no other
-/// option.
+/// Returns `own` with the `recorded` values in place of its own. A manifest is not authenticated, so any option in it
+/// that the archiver does not record is ignored.
 #[must_use]
 pub fn apply(own: &Config, recorded: Option<&Config>) -> Config {
     let Some(recorded) = recorded else { return own.clone() };

@@ -19,7 +19,7 @@ use crate::{
     store::{Credentials, Location},
 };
 
-/// Maximum size of a manifest, in bytes. That of a backup of 5 TB is smaller.
+/// Maximum size of a manifest, in bytes. The manifest of a 5 TB backup fits.
 const MANIFEST_MAX: u64 = 64 << 20;
 
 /// Everything that is needed to open a repository.
@@ -47,7 +47,8 @@ impl Settings {
 pub struct Repository {
     client: Arc<Client>,
     root: String,
-    /// Where to report that a failed request is being repeated. `None` means that it fails.
+    /// The progress on which retries of a failed request are reported. With `None`, a failed request is an error at
+    /// once.
     patience: Option<Progress>,
     pub(crate) keys: Keys,
 }
@@ -78,7 +79,7 @@ impl Repository {
         Self { root: format!("{}/{id}", self.root), ..self.clone() }
     }
 
-    /// Returns a handle that repeats each failed request for an hour, so that an outage loses no work.
+    /// Returns a handle that retries each failed request for an hour, so that an outage of the store loses no work.
     #[doc(hidden)]
     #[must_use]
     pub fn patient(&self, progress: &Progress) -> Self {
@@ -115,7 +116,7 @@ impl Repository {
                 Ok(found) if found.meta.size > limit => Ok(Some(None)),
                 Ok(found) => Ok(Some(Some(found.bytes().await?.into()))),
                 Err(StoreError::NotFound { .. }) => Ok(None),
-                // S3 hides that an object is missing from an account that may list only a prefix.
+                // For a missing object, S3 returns "access denied" to an account that may list only a prefix.
                 Err(StoreError::PermissionDenied { .. }) if listing::lacks(&*store, path).await => Ok(None),
                 Err(error) => Err(error),
             }
@@ -128,7 +129,7 @@ impl Repository {
         let (path, content) = (&self.path(name), &content.into());
         let put = self.attempt("write", name, |store| async move {
             let Err(error) = store.put(path, content.clone()).await else { return Ok(()) };
-            // A store with a retention policy refuses to repeat a write whose response was lost.
+            // If the response to a successful write was lost, a store with a retention policy refuses the retry.
             let stored = async { store.get(path).await.ok()?.bytes().await.ok() };
             let done = is_refusal(&error) && stored.await.is_some_and(|it| it.iter().eq(content.iter().flatten()));
             if done { Ok(()) } else { Err(error) }
@@ -194,7 +195,7 @@ impl Repository {
         deleted.await
     }
 
-    /// Deletes the objects of a directory whose names come after `after`, for as long as `selects` accepts them.
+    /// Deletes the objects of a directory whose names sort after `after`, up to the first one that `selects` rejects.
     pub(crate) async fn delete_while(
         &self,
         directory: &str,

@@ -28,19 +28,20 @@ pub(crate) struct Expired {
 }
 
 impl Retention {
-    /// Returns `None` if there is no usable backup. The window ends at the newest one and not at the present, so nothing
-    /// expires while backups fail. It ends at `now` if a wrong clock has dated that backup in the future.
+    /// Returns what may be deleted, or `None` if there is no usable backup. The window ends at the newest backup and
+    /// not at the present, so nothing expires while backups fail. It ends at `now` if a wrong clock has dated that
+    /// backup in the future.
     pub(crate) fn expired(self, catalog: &Catalog, now: Timestamp) -> Option<Expired> {
         let reaches = catalog.reaches();
         let newest = reaches.last()?.backup;
         let window = SignedDuration::from_millis(self.window_ms.try_into().unwrap_or(i64::MAX));
         let start = newest.time.min(now).checked_sub(window).unwrap_or(Timestamp::MIN);
-        // The first moments of the window need an earlier backup: the one that gets furthest.
+        // The start of the window needs an earlier backup. Keep the one whose restorable range ends latest.
         let earlier = reaches.iter().filter(|reach| reach.backup.time <= start);
         let base = earlier.max_by_key(|reach| (reach.range.map(|range| range.until), reach.backup.time));
         let counted = reaches.iter().rev().take(self.min_backups.max(1));
         let oldest = base.into_iter().chain(counted).map(|reach| reach.backup.time).fold(start, Timestamp::min);
-        // The times before a loss need a backup that has the lost transactions.
+        // Restoring a time before a lossy failover needs a backup from before that failover.
         let covers = |reach: &&Reach<'_>| reach.range.is_some_and(|range| (range.from..=range.until).contains(&start));
         let base_of = |earlier: Catalog| earlier.reaches().iter().rfind(covers).map(|reach| reach.backup.time);
         let intact = catalog.backups.iter().rev().filter(|entry| catalog.flaw(entry).is_none()).take(self.min_backups);

@@ -24,19 +24,21 @@ use crate::{
     statement::{self, Affected},
 };
 
-/// Number of segments that are listed at once, of manifests that are read at the same time, and the same for their data.
+/// Number of segments that are listed at once, of manifests that are read in parallel, and of segments that are scanned
+/// in parallel.
 const CHUNK: u64 = 450;
 const MANIFESTS: usize = 32;
 const SCANS: usize = 4;
 /// Maximum length of a statement in a result, in characters.
 const STATEMENT_MAX: usize = 200;
-/// Number of results that are remembered, because segments can overlap.
+/// Number of recent results that are remembered to suppress duplicates, because segments can overlap.
 const REMEMBERED: usize = 1000;
 
-/// The transactions to find. A name is `DATABASE.TABLE`, or one name that matches a table or a database. Case is ignored.
+/// The transactions to find. A name is `DATABASE.TABLE`, or one name that matches a table or a database. Case is
+/// ignored.
 #[derive(Debug, Clone)]
 pub enum Wanted {
-    /// Transactions that drop or truncate this name, or anything.
+    /// Transactions that drop or truncate this table or database. `None` matches any.
     Drops(Option<String>),
     /// Transactions that have a statement on this name, or change at least this number of its rows.
     Changes(String, u64),
@@ -60,7 +62,7 @@ pub struct Hit {
     pub gtid: String,
     /// Its commit time.
     pub time: Timestamp,
-    /// Whether the primary has lost it since.
+    /// Whether a later failover has lost the transaction.
     pub void: bool,
     /// The rows and the start of the statements that match.
     pub changes: Changes,
@@ -156,7 +158,7 @@ fn hits(input: &mut dyn BufRead, query: &Query, void: &GtidSet) -> io::Result<Ve
 }
 
 impl Wanted {
-    /// Removes the statements that do not match. Returns `None` if the transaction does not.
+    /// Removes the statements that do not match. Returns `None` if the transaction does not match at all.
     fn select(&self, mut hit: Hit) -> Option<Hit> {
         let Changes { rows, statements } = &mut hit.changes;
         statements.retain(|(database, text)| match self {

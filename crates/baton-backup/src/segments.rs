@@ -1,4 +1,5 @@
-//! Finds segments by their sequence numbers, with a number of requests that hardly grows with the length of the archive.
+//! Finds segments by their sequence numbers, with a number of requests that hardly grows with the length of the
+//! archive.
 
 use std::{collections::VecDeque, ops::RangeInclusive};
 
@@ -12,7 +13,7 @@ use crate::{
 /// A number above that of every segment.
 pub(crate) const LAST: u64 = 999_999_999_999;
 
-/// Returns a text that sorts just before the objects of the segments with this number.
+/// Returns a string that sorts just before the objects of the segments with this sequence number.
 pub(crate) fn start(sequence: u64) -> String {
     format!("{sequence:012}")
 }
@@ -27,8 +28,8 @@ pub(crate) async fn first(repository: &Repository, sequence: u64) -> Result<Opti
     Ok(page.iter().find_map(|(name, _)| Some((format::sequence(name)?, name.split('.').next()?.to_owned()))))
 }
 
-/// Narrows `range` down to `width` numbers, around the first segment that `reached` accepts. It must accept all later
-/// ones too. The result is wider if a manifest cannot be read.
+/// Narrows `range` down to `width` sequence numbers around the first segment for which `reached` is true. `reached`
+/// must be true for all later segments too. The result is wider if a manifest cannot be read.
 pub(crate) async fn bisect(
     repository: &Repository,
     range: RangeInclusive<u64>,
@@ -74,7 +75,8 @@ impl Names {
         Self { ready: VecDeque::new(), rest: Some((repository.pages(SEGMENTS, &start(*range.start())), *range.end())) }
     }
 
-    /// Returns the segments of a span from the number `from` on. Another segment can have the number of a single one.
+    /// Returns the segments of a span from the number `from` on. A span of one segment is not listed by number, because
+    /// another segment can have the same number.
     pub(crate) fn of(repository: &Repository, span: &Span, from: u64) -> Self {
         match numbers(span).filter(|_| span.names.len() > 1) {
             Some(range) => Self::between(repository, &(from..=*range.end())),

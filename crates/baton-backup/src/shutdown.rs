@@ -1,6 +1,6 @@
-//! The signals by which a primary that shuts down lets the archiver read its last transactions. Each side sets a user
-//! variable, which the other reads from `performance_schema`. That also works while the operator is away, or the whole
-//! namespace is being deleted.
+//! The signals with which a primary that shuts down lets the archiver read its last transactions. The instance manager
+//! and the archiver each set a user variable, and read the other's from `performance_schema`. This also works while the
+//! operator is down, or while the whole namespace is being deleted.
 
 pub(crate) use baton_mysql::dialect::instance::archive::SERVER;
 pub use baton_mysql::dialect::instance::archive::{ARCHIVER, SET_BEGUN, SET_DONE, SET_FENCED, SET_FOLLOWING};

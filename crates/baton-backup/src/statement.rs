@@ -50,7 +50,7 @@ pub(crate) fn affected(default: &str, text: &str) -> Vec<Affected> {
     all
 }
 
-/// Checks whether a statement can have changed the definition or the rows of `name`, as [`Affected::matches`] takes it.
+/// Checks whether a statement can have changed the definition or the rows of `name` (see [`Affected::matches`]).
 pub(crate) fn may_change(default: &str, text: &str, name: &str) -> bool {
     let mut parser = Parser { tokens: Tokens(text).peekable(), default };
     let defines = parser.skip_any(&["CREATE", "ALTER", "DROP", "RENAME"]);
@@ -91,7 +91,8 @@ pub(crate) fn needs_its_host(text: &str) -> bool {
 /// The database and the name of a scheduled event. Event names ignore case.
 pub(crate) type EventName = (String, String);
 
-/// Updates `enabled`, which says whether each scheduled event runs. An applier disables every event that it creates or alters.
+/// Applies a `CREATE`, `ALTER` or `DROP EVENT` to `enabled`, the status of each scheduled event on the primary. The
+/// replaying server cannot show that status, because an applier disables every event that it creates or alters.
 pub(crate) fn track_event(default: &str, text: &str, enabled: &mut BTreeMap<EventName, bool>) -> Option<()> {
     let mut parser = Parser { tokens: Tokens(text).peekable(), default };
     let (creates, drops) = (parser.skip("CREATE"), parser.skip("DROP"));

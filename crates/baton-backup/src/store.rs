@@ -53,7 +53,7 @@ pub enum Location {
     },
     /// An existing directory.
     Directory(PathBuf),
-    /// Another location, which is reached at another URL or through a proxy.
+    /// A bucket that is reached at a custom endpoint or through a proxy.
     #[doc(hidden)]
     Routed {
         /// The bucket.

@@ -10,7 +10,7 @@ use crate::format::{Backup, Blob, FORMAT, Position};
 
 const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
-/// Returns a set of the one server, such as `1-5:8`.
+/// Returns a GTID set of the test server from intervals such as `1-5:8`.
 pub(crate) fn set(intervals: &str) -> GtidSet {
     format!("{UUID}:{intervals}").parse().unwrap()
 }

@@ -14,8 +14,8 @@ use crate::{
 /// Number of segments that are read at the same time.
 const READS: usize = 8;
 
-/// Passes the description of each damaged backup or segment to `report`, and records a finding for damaged data. Returns
-/// the numbers of backups and segments.
+/// Passes the description of each damaged backup or segment to `report`, and records a finding for damaged data.
+/// Returns the numbers of backups and segments.
 ///
 /// # Errors
 /// A request fails.
@@ -53,7 +53,8 @@ pub async fn run(repository: &Repository, mut report: impl FnMut(&str)) -> Resul
     Ok((backups, count))
 }
 
-/// Returns the break that the loss of a segment causes. A backup that starts later has all its transactions.
+/// Returns the break that a damaged segment causes. Backups that start after the segment contain its transactions, and
+/// are not affected.
 fn without(segment: &Segment) -> Finding {
     let (first, last) = (segment.first_commit, segment.end.until);
     Finding::Break {
@@ -63,7 +64,7 @@ fn without(segment: &Segment) -> Finding {
     }
 }
 
-/// Stores `finding` if `checked` shows damage, and returns `checked`. The account may be one that can only read.
+/// Stores `finding` if `checked` reports damage, and returns `checked`. Storing fails if the credentials are read-only.
 async fn record(repository: &Repository, checked: Result<()>, finding: Finding) -> Result<()> {
     match checked {
         Err(error) if error.kind == Kind::RepositoryDamaged => match finding

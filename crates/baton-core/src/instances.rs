@@ -1,5 +1,6 @@
-//! Decisions about the servers that Baton runs: which pods and claims exist, and when each is created, updated or
-//! removed. Nothing here chooses a primary or changes replication. The engine does that, as for any other server.
+//! Decisions about the servers that Baton runs: which pods and PersistentVolumeClaims exist, and when each is created,
+//! updated or removed. Nothing here chooses a primary or changes replication. The failover engine does that, as for any
+//! other server.
 
 pub mod cause;
 #[doc(hidden)]

@@ -1,7 +1,7 @@
 //! Divides the clusters into shards, and the shards among the operator replicas (docs/sharding.md).
 //!
-//! Every replica computes the same assignment from the list of replicas. The assignment only balances the load. A shard's
-//! Lease decides which replica may act, so replicas with different lists are safe.
+//! Every operator replica computes the same assignment from the list of replicas. The assignment only balances the
+//! load. A shard's Lease decides which replica may act, so it is safe for replicas to see different lists.
 
 use std::{
     cmp::Reverse,
@@ -13,13 +13,13 @@ use crate::model::id::ClusterKey;
 /// Largest number of shards.
 pub const SHARDS_MAX: u16 = 256;
 
-/// The operator replicas by pod name, each with the shards of which it has current probes.
+/// The operator replicas by pod name, each with the shards for which it has current probe results.
 pub type Replicas = BTreeMap<String, BTreeSet<u16>>;
 
 /// Returns the shard of a cluster.
 ///
-/// The result must never change between versions of Baton. During an upgrade, two replicas would otherwise lead the same
-/// cluster under different Leases.
+/// The result must never change between versions of Baton. During an upgrade, two replicas would otherwise lead the
+/// same cluster under different Leases.
 #[must_use]
 pub fn shard_of(cluster: &ClusterKey, shards: u16) -> u16 {
     let shard = hash(&[&cluster.namespace, &cluster.name]).checked_rem(u64::from(shards));
@@ -45,26 +45,26 @@ pub struct Assignment<'a> {
     pub standby: Option<&'a str>,
 }
 
-/// What one replica does for a shard now.
+/// The current role of one operator replica for a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
     /// The replica does not probe the shard's servers.
     None,
-    /// The replica probes them and does not hold the Lease.
+    /// The replica probes the shard's servers, but does not hold the Lease.
     Standby,
     /// The replica holds the Lease.
     Leader {
         /// Whether a recovery is running in the shard.
         recovering: bool,
-        /// Whether the assigned leader has shown itself since this replica took the Lease. A dead replica stays in the
-        /// list for longer than its Lease lasts.
+        /// Whether the assigned leader has renewed its entry in the list of replicas since this replica acquired the
+        /// shard's Lease. A dead replica stays in the list for longer than its shard Lease lasts.
         successor_alive: bool,
     },
 }
 
 impl Assignment<'_> {
     /// Returns whether the replica `me` should start or continue to monitor `shard`. A replica gives a shard up only
-    /// when its successors are ready, and never during a recovery.
+    /// when its successors have current probe results, and never during a recovery.
     #[must_use]
     pub fn keeps(&self, shard: u16, me: &str, duty: Duty, replicas: &Replicas) -> bool {
         let warm = |name: &str| replicas.get(name).is_some_and(|shards| shards.contains(&shard));
@@ -89,8 +89,8 @@ pub fn assign(shards: u16, replicas: &Replicas) -> BTreeMap<u16, Assignment<'_>>
         .collect()
 }
 
-/// Gives each shard to a replica other than the one in `taken`, by rendezvous hashing with bounded loads. The loads are
-/// nearly equal, and most shards stay where they are when a replica comes or goes.
+/// Assigns each shard to a replica other than the one in `taken`, by rendezvous hashing with bounded loads. The loads
+/// are nearly equal, and most shards keep their replica when another one joins or leaves.
 fn spread<'a>(shards: u16, replicas: &'a Replicas, taken: &BTreeMap<u16, &str>) -> BTreeMap<u16, &'a str> {
     let pairs = (0..shards).flat_map(|shard| replicas.keys().map(move |name| (shard, name.as_str())));
     let mut pairs: Vec<_> = pairs.filter(|(shard, name)| taken.get(shard) != Some(name)).collect();

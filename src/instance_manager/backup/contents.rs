@@ -33,8 +33,8 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Reads every table. With `checks`, it also reads every page of every index, because a server starts even with a
-    /// corrupt one.
+    /// Computes the checksums of all tables. With `checks`, also runs `CHECK TABLE`, because a server starts even with
+    /// a corrupt index page.
     pub(super) async fn read(server: &mut Offline, checks: bool, progress: &Progress) -> Result<Self> {
         let tables = server.sql.rows_within(INNODB_TABLES, LONG).await?;
         let (mut contents, next) = (Self { tables: tables.len(), ..Self::default() }, AtomicUsize::new(0));
@@ -48,7 +48,7 @@ impl Contents {
         match try_join_all(readers).await {
             Ok(rows) => contents.add(rows.concat()),
             Err(error) => {
-                // A corrupt page can crash the server, but so can a lack of memory.
+                // Blame the backup only if the error says "corrupt". A lack of memory can crash the server too.
                 let error = server.explain(error).await;
                 let damaged = error.message.to_lowercase().contains("corrupt");
                 return Err(if damaged { Kind::BackupUnusable.error(error.message) } else { error });

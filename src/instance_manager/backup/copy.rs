@@ -38,8 +38,8 @@ enum Attempt {
     Mismatch(Error),
 }
 
-/// Clones a server that has everything that was confirmed before the backup began. Returns the settings of the copy,
-/// and a time before the clone.
+/// Clones a server that has every commit that was confirmed before the backup began. Returns the options that the copy
+/// inherits, and the time at which the backup began.
 pub(super) async fn run(job: &Job<'_>) -> Result<(Config, Timestamp)> {
     let manager = job.manager;
     manager.progress.step("starting a temporary server");
@@ -76,7 +76,8 @@ pub(super) async fn run(job: &Job<'_>) -> Result<(Config, Timestamp)> {
     }
 }
 
-/// Checks whether the primary has changes that did not go through its binary log.
+/// Checks whether a finding says that the primary has changes which bypassed its binary log, so that its replicas lack
+/// them. If the primary's UUID cannot be read, any such finding counts.
 async fn alone_has_changes(sources: &Sources, findings: &[Finding]) -> bool {
     let servers = Vec::from_iter(findings.iter().filter_map(|finding| match finding {
         Finding::Break { only_on, .. } => only_on.as_ref(),

@@ -1,7 +1,7 @@
-//! The restore test. It restores a backup from the repository and checks its tables. It then restores the backup before,
-//! replays the archive up to exactly the same transactions, and compares the data of the two.
+//! The restore test. It restores a backup from the repository and checks its tables. It then restores the previous
+//! backup, replays the archive up to exactly the same GTID set, and compares the data of the two.
 //!
-//! What fails is recorded as a finding, so that the status no longer offers the times that it affects.
+//! A failure is recorded as a finding, so that the status no longer lists the affected times as restorable.
 
 use std::{future::pending, time::Duration};
 
@@ -30,7 +30,8 @@ const MEASURE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The description of a passed test, or the reason why it failed.
 pub(super) type Outcome = Option<std::result::Result<String, String>>;
 
-/// Tests a new backup. Fails only if the backup itself is unusable: without an archive it is all the more valuable.
+/// Tests a new backup. Fails only if the backup itself is unusable. A broken archive makes the backup more valuable, so
+/// that failure goes only to `outcome`.
 pub(super) async fn of_backup(
     job: &Job<'_>,
     backup: &Backup,
@@ -43,7 +44,7 @@ pub(super) async fn of_backup(
     result.map(drop).or_else(|error| if test.rejected.as_ref() == Some(&backup.id) { Err(error) } else { Ok(()) })
 }
 
-/// Tests the restore of a moment, and returns the backup that it starts from. Fails only if there is nothing to test.
+/// Tests a restore to `target`, and returns the backup that it starts from. Fails only if there is nothing to test.
 pub(super) async fn of_target(job: &Job<'_>, target: &Target, outcome: &mut Outcome) -> Result<Backup> {
     job.manager.progress.step("reading the repository");
     if let Target::Time(time) = target {
@@ -59,7 +60,7 @@ pub(super) async fn of_target(job: &Job<'_>, target: &Target, outcome: &mut Outc
     Ok(plan.backup)
 }
 
-/// Replays some of what has been archived since the copy onto it, and returns the rate. The copy is no longer needed.
+/// Measures the replay rate by applying one batch of the archive to the local copy, which has already been uploaded.
 pub(super) async fn measure_replay(job: &Job<'_>, backup: &Backup) -> Option<u64> {
     let archived = inventory::head(&job.repository).await.ok()??.gtids;
     assemble::is_substantial(archived.subtract(&backup.gtids).count()).then_some(())?;
@@ -130,7 +131,7 @@ impl Test<'_> {
         ))
     }
 
-    /// Follows a plan. Returns the data, and the number of replayed transactions.
+    /// Restores a plan. Returns the checksums of the data, and the number of replayed transactions.
     async fn restore(&mut self, plan: &Plan, checks: bool) -> Result<(Contents, u64)> {
         let (Job { manager, repository, version, .. }, started) = (self.job, Instant::now());
         let backup = match assemble::unpack(manager, repository, &plan.backup.id, *version).await {
@@ -158,7 +159,7 @@ impl Test<'_> {
         Ok((contents?, assembly.gtids.subtract(&backup.gtids).count()))
     }
 
-    /// Records an error that is the backup's own, and returns it.
+    /// Records the backup as rejected if `error` shows that it is damaged. Returns the error.
     async fn reject(&mut self, plan: &Plan, error: Error) -> Error {
         if error.kind != Kind::BackupUnusable {
             return error;

@@ -1,7 +1,7 @@
-//! Repairs the generated accounts and works around damage to the manager's own.
+//! Repairs the generated accounts, and works around damage to the manager's own account.
 //!
-//! The primary's repair reaches the replicas through the binary log. A read-only server cannot change an account while it
-//! runs, so it is restarted with the repair in its `--init-file` if the operator could not reach it otherwise.
+//! A repair on the primary reaches the replicas through the binary log. A running read-only server cannot change an
+//! account. If no repair can arrive by replication, the manager restarts it with the repair in its `--init-file`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,8 +24,8 @@ use crate::{
     password_hash,
 };
 
-/// Errors for an account that is unknown, has another password or plugin, is locked, has expired, has reached a limit or
-/// lacks a privilege.
+/// Errors for an account that is unknown, has another password or plugin, is locked, has expired, has reached a limit
+/// or lacks a privilege.
 const DAMAGED: [u16; 11] = [1044, 1045, 1130, 1142, 1226, 1227, 1524, 1820, 1862, 3118, 3955];
 /// Time for which a read-only server waits for a repair to arrive by replication.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -37,14 +37,14 @@ const ONLY_HERE: &str = "it was repaired on this server alone";
 /// The state that one round passes to the next.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// For each user name, the hash and the fingerprint that last matched. Comparing a password is expensive.
+    /// For each user name, the password hash and the fingerprint that last matched. Hashing a password is expensive.
     verified: BTreeMap<String, (String, String)>,
     damaged_since: Option<Instant>,
     restarted_at: Option<Instant>,
 }
 
-/// Opens a session with all privileges: with the manager's account, or else with the operator's until the next start
-/// resets the former. If neither works, restarts the server and returns `None`.
+/// Opens a session with all privileges. If the manager's account is damaged, uses the operator's account until the next
+/// start resets the manager's. If neither works, restarts the server and returns `None`.
 pub(super) async fn log_in(
     manager: &Manager,
     history: &mut History,
@@ -136,7 +136,7 @@ fn repair_by_restart(manager: &Manager, history: &mut History, request: &Repair,
     }
 }
 
-/// Returns the first way in which an account differs from what Baton made.
+/// Describes the first difference between an account and the state that Baton gave it, if there is one.
 async fn damage(sql: &mut Sql, history: &mut History, account: &Account) -> Result<Option<&'static str>, SqlError> {
     let row = sql.rows(&state(&account.user)).await?.concat();
     let [plugin, hash, fingerprint, restricted, local] = row.as_slice() else { return Ok(Some("it was missing")) };

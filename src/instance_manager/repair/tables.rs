@@ -1,5 +1,5 @@
-//! Converts the tables whose rows do not survive a restart or a clone, and warns about objects that only Baton's account
-//! can manage.
+//! Converts MEMORY and CSV tables to InnoDB, because their rows do not survive a restart or a clone. Also warns about
+//! views and stored programs whose definer is the manager's account.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(super) async fn convert_all(manager: &Manager, tables: Vec<Table>) -> Result
             continue;
         }
         let shown = printable::line(&format!("the {} table {}.{}", table.engine, table.schema, table.name));
-        // Each table has its own session, whose end releases the lock.
+        // Each table gets its own session, so that closing the session releases the table lock.
         let converted = within(CONVERT_TIMEOUT, async { convert(&mut manager.connect().await?, &table).await }).await;
         match converted {
             Ok(note) => manager.notice(
@@ -58,8 +58,8 @@ pub(super) async fn convert_all(manager: &Manager, tables: Vec<Table>) -> Result
 
 /// Converts one table. Returns a remark for the notice.
 ///
-/// A replica that has restarted has lost the rows of a MEMORY table, and would keep that difference for good. Such a table is
-/// therefore replaced by a copy, whose rows go through the binary log.
+/// A replica that has restarted has lost the rows of a MEMORY table, and `ALTER TABLE` would make that difference
+/// permanent. Such a table is therefore replaced by a copy, whose rows go through the binary log.
 async fn convert(sql: &mut Sql, table: &Table) -> Result<&'static str, SqlError> {
     sql.execute(&table.lock()).await?;
     let definition = Definition::read(sql, table).await?;
@@ -87,7 +87,8 @@ async fn replace_by_copy(sql: &mut Sql, table: &Table, before: &Definition) -> R
 struct Definition {
     /// The words of `SHOW CREATE TABLE`, without the next value of `AUTO_INCREMENT`.
     words: Vec<String>,
-    /// Whether the table has triggers or checks. A copy would lose the former, and rename the latter.
+    /// Whether the table has triggers or `CHECK` constraints. A copy would lose the triggers and rename the
+    /// constraints.
     has_dependents: bool,
 }
 

@@ -35,7 +35,7 @@ pub(super) async fn run(
     Ok(notes)
 }
 
-/// Returns the IDs of the prepared XA transactions, as a statement takes them.
+/// Returns the XIDs of the prepared XA transactions, in the syntax of `XA COMMIT`.
 async fn prepared(server: &mut Offline) -> Result<Vec<String>> {
     let id = |row: Vec<String>| {
         let [format, length, _, data] = row.try_into().ok()?;

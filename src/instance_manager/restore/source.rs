@@ -1,4 +1,4 @@
-//! Decides which histories a restore reads, and waits until their archive has reached its target.
+//! Decides which histories a restore reads, and waits until their archive has reached the restore's target.
 
 use super::super::manager::Manager;
 use crate::{
@@ -49,7 +49,8 @@ impl Source {
         {
             notes.push(format!("{} has the newer history {}, created {}", newer.cluster, newer.id, newer.created));
         }
-        // The repository has responded, so a failure from here on is an outage and not a mistake in the spec.
+        // The repository has responded, so a later failure is an outage and not a mistake in the spec. Retry from here
+        // on.
         let base = Opened { repository: base.repository.patient(&manager.progress), ..base };
         later.iter_mut().for_each(|(it, _)| it.repository = it.repository.patient(&manager.progress));
         notes.extend(
@@ -68,13 +69,13 @@ impl Source {
         Ok(Some(Self { base, later, target: request.target.clone(), skip: order.skip.clone(), notes }))
     }
 
-    /// Returns the target of the history before the later one with this index.
+    /// Returns the target for the history that precedes `later[next]`: the start of that archive, or the final target.
     fn target(&self, next: usize) -> Target {
         let beginning = self.later.get(next).and_then(|(_, catalog)| catalog.beginning());
         beginning.map_or_else(|| self.target.clone(), |gtids| Target::Gtids(gtids.clone()))
     }
 
-    /// Plans the part of the first history, without the backups `except`.
+    /// Plans the restore from the first history, without the backups `except`.
     pub(super) async fn plan(&self, except: &[String]) -> Result<Plan> {
         Ok(locate::plans(&self.base.repository, &self.target(0), except).await?.swap_remove(0))
     }

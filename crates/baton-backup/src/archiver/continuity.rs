@@ -1,5 +1,6 @@
-//! Checks that the primary's history continues the archive. GTID numbers cannot show that: a server uses them again after
-//! a reset of its binary logs, or after its volume has returned to a snapshot.
+//! Checks that the primary's binary log continues the archive. GTIDs alone cannot show that: a server reuses them after
+//! its binary logs were reset, or after its volume was reverted to a snapshot. The check therefore compares the commit
+//! time of one archived transaction, the witness.
 
 use baton_core::model::gtid::GtidSet;
 use baton_mysql::binlog::transactions::{Piece, Transaction};
@@ -7,10 +8,11 @@ use baton_mysql::binlog::transactions::{Piece, Transaction};
 use super::{log::Log, primary::Primary};
 use crate::{Result, head::Witness};
 
-/// Returns why the primary does not continue the archive, if it does not. Otherwise it updates the witness.
+/// Returns the reason why the primary does not continue the archive. If it does, updates the witness and returns
+/// `None`.
 pub(super) async fn find_break(primary: &mut Primary, log: &mut Log) -> Result<Option<&'static str>> {
     let (executed, purged) = (primary.seen.executed.clone(), primary.seen.purged.clone());
-    // Another server never uses the GTIDs that a failover has lost, but this one will.
+    // After a failover, the new primary never reuses the lost GTIDs. A server that has lost its own will reuse them.
     let lost = log.lost(&executed);
     if !lost.is_empty()
         && (log.checkpoint.server.as_ref() == Some(&primary.uuid) || !lost.of_source(&primary.uuid).is_empty())
@@ -22,7 +24,8 @@ pub(super) async fn find_break(primary: &mut Primary, log: &mut Log) -> Result<O
     }
     let known = log.checkpoint.witness.clone().filter(|it| executed.has(&it.source, it.number));
     if let Some(witness) = known.as_ref().filter(|it| purged.has(&it.source, it.number)) {
-        // A purge deletes the oldest files first.
+        // `PURGE BINARY LOGS` deletes the oldest files first. If the witness is purged but its file number is not, the
+        // logs were reset.
         let oldest = primary
             .rows(baton_mysql::dialect::binlog::LIST)
             .await?

@@ -39,7 +39,7 @@ impl Copy<'_> {
         Ok(())
     }
 
-    /// Stores a jump of the position before any segment builds on it.
+    /// Stores the position if it has a gap or a break. That must happen before a later segment is uploaded.
     pub(super) async fn store_if_broken(&mut self) -> Result<()> {
         if self.log.broken { self.store().await } else { Ok(()) }
     }
@@ -68,7 +68,8 @@ impl Copy<'_> {
         loop {
             let event = match stream.follower.next().await.map_err(|error| server.failed(&error))? {
                 Piece::Event(event) => event,
-                // A segment has the transactions of one file, because the logical clock starts again in the next.
+                // A segment holds transactions of one binary log file only, because the logical clock
+                // (`sequence_number`) restarts in each file.
                 Piece::Format(format) => {
                     self.append(spool.take()).await?;
                     stream.format = Some(format);
@@ -108,8 +109,9 @@ impl Copy<'_> {
         self.log.append(self.repository, spool, self.now, &options).await
     }
 
-    /// Gets the transactions that the primary has purged from the replica that has most of them, and records the rest as
-    /// a gap. While `patient`, it fails instead if an absent replica may have more.
+    /// Reads the transactions that the primary has purged from the replica whose binary log has most of them, and
+    /// records the rest as a gap. With `patient`, fails instead of recording a gap if an unavailable replica may have
+    /// more.
     pub(super) async fn recover(&mut self, sources: &Sources, purged: &GtidSet, patient: bool) -> Result<()> {
         let needed = purged.subtract(&self.log.position.gtids);
         let (mut best, mut gap, mut absent) = (None, needed.clone(), sources.incomplete);

@@ -13,7 +13,7 @@ use crate::{
     repository::Repository,
 };
 
-/// Number of earlier ends that the head keeps, and the time within which two of them count as one.
+/// Number of positions before gaps and losses that the head keeps, and the time within which two count as one incident.
 const ENDS_MAX: usize = 8;
 const IN_A_ROW: SignedDuration = SignedDuration::from_mins(1);
 
@@ -23,14 +23,15 @@ pub(super) struct Log {
     pub(super) position: Position,
     pub(super) checkpoint: Checkpoint,
     heads: head::Writer,
-    /// The transactions that the repository may have. An upload can succeed although its request has failed.
+    /// The transactions that the repository may have. An upload can take effect although its request returned an error.
     attempted: GtidSet,
-    /// Whether the position has jumped since it was last stored.
+    /// Whether a gap, a loss or a break has occurred since the position was last stored.
     pub(super) broken: bool,
 }
 
 impl Log {
-    /// Continues an archive. A new one starts at the newest backup that the primary has, or else at `beginning`.
+    /// Continues an archive. A new archive starts at the newest backup whose transactions the primary has, or else at
+    /// `beginning`.
     pub(super) fn resume(catalog: &Catalog, executed: &GtidSet, beginning: &GtidSet) -> Self {
         let void = catalog.void();
         let backups = catalog.backups.iter().rev().map(|entry| &entry.manifest.gtids);
@@ -46,20 +47,20 @@ impl Log {
             attempted,
             broken: false,
         };
-        // The key may have changed.
+        // The encryption key may have changed, and all segments of a span must use one key.
         log.end_span();
         log
     }
 
-    /// Leaves out a sequence number, which tells readers not to assume that the next segment continues the last. An upload
-    /// that seemed to fail may have taken the first free number.
+    /// Skips a sequence number, so that readers do not assume that the next segment continues the last one. An upload
+    /// that returned an error may have used the first free number.
     fn end_span(&mut self) {
         self.position.sequence += 2;
         self.broken = true;
     }
 
-    /// Records the primary's state if its epoch is new. The sequence skips a number, because readers see only the last
-    /// position of a span.
+    /// Records the primary's time and `gtid_executed` if its epoch is new. A sequence number is skipped to end the
+    /// span, because readers see only the last position of each span.
     pub(super) fn enter(&mut self, epoch: u64, time: Timestamp, executed: &GtidSet) {
         let position = &mut self.position;
         if position.start.is_some() && position.epoch == epoch {
@@ -74,7 +75,8 @@ impl Log {
         self.attempted.subtract(executed)
     }
 
-    /// Keeps the current position before a gap or a loss. Of many in a row, the first matters: no backup lies between them.
+    /// Saves the current position before a gap or a loss. Of several in quick succession the first matters most,
+    /// because no backup lies between them.
     fn keep_end(&mut self) {
         let ends = &mut self.checkpoint.earlier_ends;
         ends.push(Position { start: None, ..self.position.clone() });
@@ -84,7 +86,7 @@ impl Log {
         }
     }
 
-    /// Marks the lost transactions as void. Returns whether there are any.
+    /// Marks the archived transactions that the primary lacks as void. Returns whether there are any.
     pub(super) fn void_lost(&mut self, executed: &GtidSet) -> bool {
         let lost = self.lost(executed);
         if lost.is_empty() {
@@ -98,7 +100,8 @@ impl Log {
         true
     }
 
-    /// Marks everything as void, and starts again at the present, because the primary uses GTIDs a second time.
+    /// Marks all archived transactions as void, and restarts the archive at `executed`. This is for a primary that
+    /// reuses GTIDs.
     pub(super) fn start_over(&mut self, executed: &GtidSet) {
         self.keep_end();
         self.position.void.push(std::mem::replace(&mut self.attempted, executed.clone()));
@@ -106,7 +109,7 @@ impl Log {
         self.end_span();
     }
 
-    /// Records that no backup so far gives the exact data of later times.
+    /// Records a finding that the existing backups and the archive do not restore later times exactly.
     pub(super) async fn record_break(
         &mut self,
         repository: &Repository,
@@ -118,7 +121,7 @@ impl Log {
         Ok(())
     }
 
-    /// Records that the primary `server` has begun or ceased to filter its binary log.
+    /// Records a finding when the primary with the UUID `server` starts or stops filtering its binary log.
     pub(super) async fn note_filter(&mut self, repository: &Repository, filters: bool, server: &str) -> Result<()> {
         if filters != self.checkpoint.filtered_since.is_some() {
             let since = self.checkpoint.filtered_since.unwrap_or(self.position.until);
@@ -130,7 +133,7 @@ impl Log {
         Ok(())
     }
 
-    /// Continues after transactions that no server has in its binary log.
+    /// Records a gap: moves the position past transactions that no server has in its binary log.
     pub(super) fn skip(&mut self, missing: &GtidSet) {
         tracing::error!(%missing, "binary logs were purged before they were archived; the archive has a gap");
         self.keep_end();
@@ -138,7 +141,8 @@ impl Log {
         self.end_span();
     }
 
-    /// Uploads a segment. `now` is the primary's time, beyond which a commit time from another server does not count.
+    /// Uploads a segment. `now` is the primary's time. It caps the commit times, which may come from another server's
+    /// clock.
     pub(super) async fn append(
         &mut self,
         repository: &Repository,
@@ -172,7 +176,7 @@ impl Log {
         Ok(())
     }
 
-    /// Stores the position as the head. Returns whether it has jumped since the last call.
+    /// Stores the position as the head. Returns whether a gap, a loss or a break has occurred since the last call.
     pub(super) async fn store(&mut self, repository: &Repository) -> Result<bool> {
         self.heads.write(repository, &self.position, &self.checkpoint).await?;
         Ok(std::mem::take(&mut self.broken))

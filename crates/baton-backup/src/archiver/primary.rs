@@ -1,4 +1,4 @@
-//! The archiver's session on the primary, and what it has seen there.
+//! The archiver's session on the primary, and the state that it last read there.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::{Kind, Result, protocol::Server, replay_options, shutdown};
 
-/// Interval and number of the checks whether a transaction that was read early has been confirmed.
+/// Interval and number of the polls that wait for a transaction from the binary log to appear in `gtid_executed`.
 const CONFIRM: (Duration, u32) = (Duration::from_millis(100), 50);
 /// The databases whose changes no restore needs.
 const WITHOUT_DATA: [&str; 3] = ["information_schema", "performance_schema", "sys"];
@@ -33,7 +33,8 @@ pub(super) struct Primary {
     pub(super) server: Server,
     pub(super) session: Source,
     pub(super) uuid: String,
-    /// Whether Baton runs the server. Baton then also replaces the replicas that lack some of its changes.
+    /// Whether the server is an instance that Baton runs. Baton then replaces the replicas that lack changes which
+    /// bypassed its binary log.
     pub(super) is_instance: bool,
     /// Description of the filter that keeps changes out of the binary log.
     pub(super) filter: Option<String>,
@@ -44,7 +45,7 @@ pub(super) struct Primary {
 }
 
 impl Primary {
-    /// Reads the state of `server`, with the session `kept` if that still works.
+    /// Reads the state of `server`. Reuses the session of `kept` if it still works.
     pub(super) async fn poll(server: &Server, kept: Option<Self>) -> Result<Self> {
         if let Some(mut kept) = kept.filter(|kept| kept.server == *server)
             && kept.read().await.is_ok()
@@ -77,7 +78,7 @@ impl Primary {
         self.session.rows(text).await.map_err(|error| self.server.failed(&error))
     }
 
-    /// The position is read last, so that it is final if the server is fenced.
+    /// Reads the shutdown signals, and then the position. In this order, the position of a fenced server is final.
     async fn read(&mut self) -> Result<()> {
         let signals =
             if self.is_instance { self.rows(shutdown::SERVER).await?.concat().concat() } else { String::new() };
@@ -90,7 +91,8 @@ impl Primary {
         Ok(())
     }
 
-    /// Fails unless the transactions that were seen are confirmed, or are the last of a cluster that stops.
+    /// Fails unless the server is writable, so that its `gtid_executed` is confirmed, or is fenced for a cluster
+    /// shutdown.
     pub(super) fn require_confirmed(&self) -> Result<()> {
         match self.seen.writable || self.shutdown == Shutdown::Fenced {
             true => Ok(()),
@@ -107,7 +109,8 @@ impl Primary {
         replay_options::read(&mut self.session).await.map_err(|error| self.server.failed(&error))
     }
 
-    /// Waits until a transaction is confirmed. With `binlog_order_commits=OFF`, an earlier one can be confirmed later.
+    /// Waits until a transaction is in the primary's `gtid_executed`. With `binlog_order_commits=OFF`, transactions can
+    /// enter that set in another order than that of the binary log.
     pub(super) async fn confirm(&mut self, Transaction { source, number, .. }: &Transaction) -> Result<()> {
         for _ in 0..CONFIRM.1 {
             if self.seen.executed.has(source, *number) {

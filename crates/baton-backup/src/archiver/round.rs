@@ -19,10 +19,10 @@ use crate::{
     shutdown,
 };
 
-/// Time for which a gap is put off while a server that may have the transactions is away.
+/// Time to wait before recording a gap, while a replica that may have the missing transactions is unavailable.
 const GAP_DELAY: Duration = Duration::from_secs(60);
-/// Time by which the primary's clock is believed to be ahead of the archiver's. The end of the archive never goes back,
-/// so one wrong reading would make future times seem restorable.
+/// Maximum time by which the primary's clock is accepted to be ahead of the archiver's. The end time of the archive
+/// never decreases, so one wrong reading would make future times seem restorable.
 const AHEAD_MAX: SignedDuration = SignedDuration::from_mins(1);
 /// Interval at which the session is checked between two rounds.
 const PING: Duration = Duration::from_secs(1);
@@ -32,14 +32,15 @@ pub(super) struct Rounds<'a> {
     archiver: &'a Archiver,
     repository: &'a Repository,
     log: Option<Log>,
-    /// The last server that the operator has named as the primary.
+    /// The server that the operator last named as the primary.
     named: Option<Server>,
-    /// The connections are out of their places while they are used, so that a failed or cancelled round drops them.
+    /// The session on the primary. A round takes it and `stream` out, and puts them back afterward, so that a failed or
+    /// cancelled round closes both connections.
     primary: Option<Primary>,
     stream: Option<Stream>,
     stopping: bool,
     unlogged: Option<Watch>,
-    /// Time since which no responding server has the next transactions.
+    /// Time since which no responding server has had the next transactions in its binary log.
     missing_since: Option<Instant>,
 }
 
@@ -80,7 +81,7 @@ impl<'a> Rounds<'a> {
         let now = Timestamp::from_microsecond(seen.now_us).unwrap_or_default();
         log.enter(assignment.sources.epoch, now, &seen.executed);
         (log.position.version, log.checkpoint.sealed) = (primary.session.version().to_string(), false);
-        // A new session may be on a server that has restarted.
+        // Reopen the stream along with the session, because the server may have restarted.
         let mut stream = stream.filter(|stream| stream.server == primary.server && primary.checked.is_some());
         let (server, now) = (primary.server.clone(), now.min(Timestamp::now() + AHEAD_MAX));
         let mut copy = Copy { archiver, repository, log, primary: &mut primary, now };
@@ -111,8 +112,8 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    /// Returns the primary, if it may be read. A cluster that stops has none for the operator, so the last one is watched
-    /// until it is fenced.
+    /// Polls the primary, and fails unless its transactions may be archived. The operator names no primary while a
+    /// cluster shuts down, so the archiver keeps polling the last one until it is fenced.
     async fn poll(&mut self, assignment: &Assignment) -> Result<Primary> {
         let current = assignment.sources.primary().cloned();
         self.named = current.clone().ok().or(self.named.take());
@@ -137,19 +138,21 @@ impl<'a> Rounds<'a> {
         let catalog = locate::end(self.repository).await?;
         // Another archiver may have stored transactions that the primary confirmed after the first poll.
         primary.refresh().await?;
-        // The archive of a restored cluster continues its origin, which must serve until it has a backup of its own.
+        // The archive of a restored cluster starts where the restore ended (`gtid_purged`). Until the cluster has its
+        // own backup, restores combine this archive with a backup of the original cluster.
         let beginning = if assignment.history.origin.is_some() { &primary.seen.purged } else { &primary.seen.executed };
         Ok(Log::resume(&catalog, &primary.seen.executed, beginning))
     }
 }
 
-/// Ends the exact times if a client has written without the binary log since the last round. Also notes the server.
+/// Records a break if a client has written with `sql_log_bin = 0` since the last round. Also stores the primary's UUID
+/// in the checkpoint.
 async fn check_unlogged(copy: &mut Copy<'_>, kept: &mut Option<Watch>) -> Result<()> {
     let (primary, checkpoint) = (&mut *copy.primary, &mut copy.log.checkpoint);
     if checkpoint.server.as_ref() != Some(&primary.uuid) {
         (checkpoint.server, checkpoint.log_bin_set_at, *kept) = (Some(primary.uuid.clone()), None, None);
     }
-    // The watch advances only after its result is stored.
+    // Work on a copy of the watch, so that the next round detects the write again if storing the finding fails.
     let mut watch = kept.clone().unwrap_or_else(|| Watch::after(checkpoint.log_bin_set_at.clone()));
     let writer = match watch.check(&mut primary.session, true).await {
         Err(error) if error.lacks_privilege() => None,

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use crate::{head::Witness, statement};
 
-/// Size from which a segment takes no further transaction, in bytes.
+/// Size in bytes at which a segment is closed after the current transaction.
 const SEGMENT_BYTES: usize = 16 << 20;
 
 /// A segment that has not been uploaded yet.
@@ -24,7 +24,7 @@ pub(super) struct Spool {
     pub(super) first_commit: Timestamp,
     pub(super) last_commit: Timestamp,
     pub(super) drops: u64,
-    /// Whether a statement needs something that a restored server lacks.
+    /// Whether a statement needs a keyring or an outside directory, which a restored server lacks.
     pub(super) needs_its_host: bool,
     pub(super) witness: Option<Witness>,
 }

@@ -1,7 +1,7 @@
-//! Reads the repository now and then, applies retention, and summarizes what can be restored.
+//! Reads the repository periodically, applies retention, and summarizes what can be restored.
 //!
-//! A scan lists all objects, and finds those that were deleted. That takes minutes in a long history, whose outline is
-//! therefore kept, and is updated at its ends in the meantime.
+//! A scan lists all objects, which also detects deleted ones. In a long history that takes minutes. The result, called
+//! the outline, is then cached, and only its two ends are updated between scans.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 
@@ -23,9 +23,9 @@ use crate::{
 
 /// Time between two surveys while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(900);
-/// Duration up to which a scan is repeated for every survey.
+/// Duration below which a scan is cheap enough to run for every survey.
 const QUICK: Duration = Duration::from_secs(3);
-/// The pause between two longer scans, as a multiple of their duration.
+/// Pause after a slower scan, as a multiple of that scan's duration.
 const SCAN_PAUSE: u32 = 30;
 /// Limits of a summary.
 const BACKUPS_MAX: usize = 1000;
@@ -82,7 +82,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Reports a catalog, and waits until the next is needed.
+    /// Reports a catalog, and waits until the next survey is due.
     async fn conclude(&mut self, catalog: Result<Catalog>, assignment: &Assignment, prunes: bool) {
         let reported = async { self.report(catalog?, assignment, prunes).await };
         let (pause, unpassed) = match reported.await {
@@ -100,7 +100,8 @@ impl Survey<'_> {
         }
     }
 
-    /// Returns the time of the newest backup, if the archive has not passed it.
+    /// Applies retention if `prunes`, and publishes the summary. Returns the time of the newest backup if the archive
+    /// ends before it.
     async fn report(
         &mut self,
         mut catalog: Catalog,
@@ -139,7 +140,7 @@ impl Survey<'_> {
     }
 }
 
-/// Waits until the archive has passed the time of a backup, whose range begins only then.
+/// Waits until the archive has passed the time of a backup. Only then does the backup add a restorable range.
 async fn passes(archiver: &Archiver, time: Option<Timestamp>) {
     if time.is_none() {
         return pending().await;
@@ -157,10 +158,10 @@ fn summarize(catalog: &Catalog) -> Summary {
     let is_exact = |reach: &&Reach<'_>| catalog.is_current(reach) && reach.exact_until.is_none();
     let current: Vec<_> = reaches.iter().filter(is_exact).collect();
     let series = |version: &str| version.parse::<Version>().ok().map(|version| version.series());
-    // The first backup waits for the archive, so that it cannot lie before the archive's start.
+    // Request a backup only once the archive exists, so that the first backup cannot lie before its start.
     let need = catalog.end().and_then(|end| match current.last() {
         None if catalog.backups.iter().all(|entry| catalog.flaw(entry).is_some()) => Some(Need::NoBackup),
-        // No backup helps against a filter.
+        // A new backup would not help while the primary filters its binary log.
         None if catalog.checkpoint.filtered_since.is_some() && reaches.iter().any(|it| catalog.is_current(it)) => None,
         None => Some(Need::Gap),
         Some(newest) => (series(&newest.backup.version) < series(&end.version)).then_some(Need::Upgraded),

@@ -1,7 +1,7 @@
 //! Groups the listed segments into spans.
 //!
-//! Consecutive sequence numbers guarantee consecutive transactions, so only the first and the last manifest of each span
-//! are read.
+//! Consecutive sequence numbers guarantee consecutive transactions, so only the first and the last manifest of each
+//! span are read.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -17,7 +17,7 @@ use crate::{
     segments,
 };
 
-/// Number of names that are kept at either end of a span. A span ends at the outermost ones that are readable.
+/// Number of segment names that are kept at each end of a span. The outermost readable ones become its ends.
 const ENDS: usize = 8;
 
 /// The names that a span keeps.
@@ -59,7 +59,8 @@ struct Groups {
 }
 
 impl Groups {
-    /// Adds the segments with one number. Several come from two archivers or two attempts, and each stands alone.
+    /// Adds the segments with one sequence number. Two archivers or two attempts can produce several, and each of those
+    /// becomes a span of its own.
     fn add(&mut self, sequence: u64, mut names: Vec<String>, detail: Detail) {
         let single = names.len() == 1;
         match self.all.last_mut().filter(|_| single && self.expected == Some(sequence)) {
@@ -125,7 +126,8 @@ async fn complete(
     Ok(names)
 }
 
-/// Returns the span of these segments, without those at either end whose manifests cannot be read, and their errors.
+/// Returns the span of these segments, trimmed at both ends to readable manifests, and the errors of the unreadable
+/// ones.
 async fn span(repository: &Repository, mut names: &[String]) -> Result<(Option<Span>, Vec<String>)> {
     let mut damage = Vec::new();
     while let ([first, ..], [.., last]) = (names, names) {
@@ -146,7 +148,7 @@ async fn span(repository: &Repository, mut names: &[String]) -> Result<(Option<S
     Ok((None, damage))
 }
 
-/// Returns the span from the start of one to the end of another.
+/// Returns the span from the first segment of `start` to the last segment of `end`.
 pub(super) fn join(start: Span, end: Span) -> Span {
     let mut names = Vec::from_iter(start.names.first().into_iter().chain(end.names.last()).cloned());
     names.sort();

@@ -22,7 +22,7 @@ use crate::{
 };
 
 const BUFFER: usize = 256 << 10;
-/// Number of characters within which a statement on a scheduled event gives its status.
+/// Number of characters of a `CREATE EVENT` or `ALTER EVENT` that are searched for `ENABLE` or `DISABLE`.
 const EVENT_HEAD: usize = 4096;
 
 /// Relay logs that a server applies with one start of its applier.
@@ -39,7 +39,7 @@ pub struct Batch {
     groups: Vec<Group>,
     /// The default database and the start of each statement that may concern a scheduled event.
     events: Vec<(String, String)>,
-    /// The segments, whose files are kept if any transactions are merged.
+    /// The segments. With merging, their downloaded files are kept, so that the batch can be rewritten without it.
     segments: Vec<Segment>,
     before: Cutter,
     pub(super) after: Cutter,
@@ -103,7 +103,8 @@ impl Batch {
         self.applied.count()
     }
 
-    /// Returns the GTIDs that the applier records. It does not know those of merged and of skipped transactions.
+    /// Returns the GTIDs that the applier adds to `gtid_executed`. It never sees those of merged or skipped
+    /// transactions.
     #[must_use]
     pub fn recorded(&self) -> GtidSet {
         self.applied.subtract(&self.merged_into(&self.applied))
@@ -116,8 +117,8 @@ impl Batch {
         done.fold(GtidSet::default(), |all, group| all.union(&group.others))
     }
 
-    /// Writes the relay logs again without merging, which shows the transaction that fails. Returns `None` if nothing was
-    /// merged.
+    /// Rewrites the relay logs without merging, so that an applier error names the transaction that fails. Returns
+    /// `None` if nothing was merged.
     ///
     /// # Errors
     /// A file cannot be read or written.
@@ -130,7 +131,7 @@ impl Batch {
         Ok(Some(batch))
     }
 
-    /// Updates which scheduled events the primary has enabled, by database and name in lower case.
+    /// Applies the batch's event statements to `enabled`, the status of each scheduled event on the primary.
     pub fn track_events(&self, enabled: &mut BTreeMap<(String, String), bool>) {
         for (database, text) in &self.events {
             statement::track_event(database, text, enabled);

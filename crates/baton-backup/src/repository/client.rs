@@ -1,4 +1,4 @@
-//! Keeps the client of an object store current, and repeats its requests.
+//! Rebuilds the client of an object store when its credentials change, and retries failed requests.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -14,7 +14,7 @@ use crate::{
     store::{Credentials, Location, short_message},
 };
 
-/// Time for which a patient repository repeats a request, and the pause between two attempts.
+/// Time for which a handle from `Repository::patient` retries a request, and the pause between two attempts.
 const PATIENCE: Duration = Duration::from_secs(3600);
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -28,7 +28,7 @@ pub(super) struct Client {
 #[derive(Clone)]
 struct Current {
     credentials: Option<Credentials>,
-    /// Whether uploads state their checksum. Object Lock demands that, but some stores refuse it.
+    /// Whether uploads send a checksum. S3 Object Lock requires one, but some stores reject it.
     checksums: bool,
     store: Arc<dyn ObjectStore>,
 }

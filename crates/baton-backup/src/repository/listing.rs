@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use super::Repository;
 use crate::{Kind, Result, store::Location};
 
-/// Number of objects in a page of a bucket, and in one of a volume, which must be read completely for each.
+/// Number of objects in a page of a bucket, and in a page of a volume. Each page of a volume reads the whole directory.
 const BUCKET_PAGE: usize = 5000;
 const VOLUME_PAGE: usize = 200_000;
 
@@ -43,7 +43,7 @@ impl Repository {
         Pages { repository: self.clone(), directory: directory.to_owned(), after: Some(after.to_owned()), size: 1000 }
     }
 
-    /// Lists the first `limit` of those objects.
+    /// Lists the first `limit` objects whose names sort after `after`.
     pub(crate) async fn page(&self, directory: &str, after: &str, limit: usize) -> Result<Page> {
         if let Some(folder) = self.folder(directory) {
             let after = after.to_owned();
@@ -94,8 +94,8 @@ pub(super) async fn lacks(store: &dyn ObjectStore, path: &Path) -> bool {
     of_bucket(store, &Path::from(directory), before, 100).await.is_ok_and(|page| page.iter().all(|it| it.0 != name))
 }
 
-/// A file system lists in any order, so it can miss a new file and show a later one. The second pass has all files up to
-/// the last one of the first.
+/// Lists a page of a directory on a volume. A file system lists in any order, so one pass can miss a new file and show
+/// a later one. A second pass is certain to have all files up to the last name of the first pass.
 fn of_volume(folder: &std::path::Path, after: &str, limit: usize) -> io::Result<Page> {
     let Some(last) = first_names(folder, after, limit)?.pop_last() else { return Ok(Vec::new()) };
     let mut page = Vec::new();
@@ -119,7 +119,7 @@ fn first_names(folder: &std::path::Path, after: &str, limit: usize) -> io::Resul
         entries => entries?,
     };
     for entry in entries {
-        // The name of a file that is being written has a number sign.
+        // `object_store` puts `#` in the temporary name of a file that it is writing.
         let name = entry?.file_name().into_string().ok().filter(|name| name.as_str() > after && !name.contains('#'));
         names.extend(name);
         if names.len() > limit {

@@ -19,14 +19,15 @@ use rustls::{
 /// Timeout of one request, which transfers at most one part.
 const REQUEST: Duration = Duration::from_secs(120);
 const CONNECT: Duration = Duration::from_secs(5);
-/// The providers' services for workload identity, which no proxy can reach.
+/// The cloud providers' metadata endpoints for workload identity, which cannot be reached through a proxy.
 const NOT_PROXIED: &str = "169.254.0.0/16,fd00:ec2::/32,metadata.google.internal";
 
 #[derive(Debug)]
 pub(super) struct Transport(Client);
 
 impl Transport {
-    /// Trusts only `ca` if it is set. Otherwise it trusts the image's roots and Mozilla's, because an image may have none.
+    /// Creates the client. It trusts only `ca` if that is set. Otherwise it trusts the image's root certificates and
+    /// Mozilla's, because an image may have none.
     pub(super) fn new(ca: Option<&str>, proxy: Option<&str>) -> Result<Self, String> {
         let given = Vec::from_iter(CertificateDer::pem_slice_iter(ca.unwrap_or_default().as_bytes()).flatten());
         let mut roots = RootCertStore::empty();
@@ -44,7 +45,7 @@ impl Transport {
             let proxy = Proxy::all(url).map_err(|_| "the URL of its proxy is invalid")?;
             client = client.proxy(proxy.no_proxy(NoProxy::from_string(NOT_PROXIED)));
         }
-        // A store may compress a response on request, and then states no length.
+        // With `Accept-Encoding: gzip`, a store may compress the response and omit `Content-Length`.
         client.no_gzip().user_agent("baton").build().map(Self).map_err(|error| error.to_string())
     }
 }
@@ -55,8 +56,8 @@ impl HttpConnector for Transport {
     }
 }
 
-/// Also accepts a server whose own certificate is in `ca.crt`. One from `openssl req -x509` is marked as a CA, and often
-/// names its host only in its subject.
+/// A verifier that also accepts a server whose own certificate is in `ca.crt`. A self-signed certificate from
+/// `openssl req -x509` is marked as a CA, and often names its host only in its subject.
 #[derive(Debug)]
 struct Verifier {
     chains: Arc<WebPkiServerVerifier>,
@@ -73,7 +74,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.chains.verify_server_cert(leaf, intermediates, name, ocsp, now) {
-            // The dates are checked first, so they are valid here.
+            // webpki checks the validity period before it reports this error, so the certificate has not expired.
             Err(Error::InvalidCertificate(CertificateError::Other(why)))
                 if why.to_string().contains("CaUsedAsEndEntity") && self.given.iter().any(|it| it == leaf) =>
             {

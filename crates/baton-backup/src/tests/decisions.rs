@@ -36,7 +36,7 @@ fn ranges(catalog: &Catalog) -> Vec<(i64, i64)> {
     catalog.ranges().iter().map(|range| (range.from.as_second(), range.until.as_second())).collect()
 }
 
-/// Returns the IDs of the backups that lead to the target, or `refused`.
+/// Returns the IDs of the backups that can restore the target, or `refused`.
 fn ways(catalog: &Catalog, target: &Target) -> String {
     let ids = |plans: Vec<crate::plan::Plan>| Vec::from_iter(plans.into_iter().map(|plan| plan.backup.id)).join(" ");
     catalog.plans(target).map_or_else(|_| "refused".to_owned(), ids)

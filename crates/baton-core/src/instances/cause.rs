@@ -64,7 +64,7 @@ pub enum Cause {
     /// A script of `spec.instances.initSql` is missing or has failed.
     #[doc(hidden)]
     InitSqlFailed,
-    /// The manager cannot undo a change that SQL has made to an account, an option or a table.
+    /// The instance manager cannot undo a change that a client has made to an account, a variable or a table.
     #[doc(hidden)]
     RepairFailed,
     /// The pod is deleted, but its kubelet has not stopped it.

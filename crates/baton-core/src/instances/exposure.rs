@@ -48,7 +48,7 @@ pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
         return verdict(None, "ZoneUnknown", message);
     };
     for name in places {
-        // A failover must also stop a semi-sync replica that lags.
+        // A lagging semi-sync replica counts too, because a failover must be able to stop it.
         let counts = |it: &&Instance| it.works() || it.server.as_ref().is_some_and(|server| server.listed);
         let lost: Vec<_> = state.instances.iter().filter(counts).filter(|it| place(it) == Some(name)).collect();
         let left = working.iter().filter(|it| place(it) != Some(name)).count();
@@ -82,12 +82,12 @@ fn has_all_operators(nodes: &Nodes, domain: Domain, name: &str) -> bool {
     places.collect::<BTreeSet<_>>() == [Some(name)].into()
 }
 
-/// Returns the reason and the description of the harm, if the instances `lost` fail and `left` others remain.
+/// Returns the condition's reason and a description of the harm if the instances `lost` fail and `left` others remain.
 fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Option<(&'static str, &'static str)> {
     let acks = state.spec.acks;
     let has_primary = lost.iter().any(|instance| instance.is_primary());
     let semi_sync = lost.iter().filter(|it| !it.is_primary() && it.server.as_ref().is_some_and(|it| it.listed)).count();
-    // A failover cannot stop these either, wherever they run.
+    // A failover also cannot stop the semi-sync replicas that are already down, wherever they run.
     let is_down = |it: &&Instance| it.server.as_ref().is_some_and(|it| it.listed && !it.primary && !it.responds);
     let down = state.instances.iter().filter(is_down).filter(|it| lost.iter().all(|lost| lost.number != it.number));
     let waits = acks > 0 && state.primary().is_some_and(|primary| primary.wait_count >= acks);

@@ -1,4 +1,4 @@
-//! The Kubernetes nodes, and the place of each instance on them.
+//! The Kubernetes nodes, and the placement of each instance on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +9,13 @@ use super::state::Instance;
 pub struct Nodes {
     /// All nodes by name. Empty if the operator may not read them.
     pub all: BTreeMap<String, Node>,
-    /// The place of each instance, by number.
+    /// The placement of each instance, by number.
     pub placements: BTreeMap<u32, Placement>,
     /// The nodes that run a pod of the operator. Empty if they are unknown.
     pub operators: BTreeSet<String>,
-    /// Whether an instance may be moved away from another one now.
+    /// Whether the planner may now move instances that share a node or a zone.
     pub spreads: bool,
-    /// The instances whose pods have already been deleted for that purpose.
+    /// The instances whose pods were already deleted once, so that the scheduler could spread them.
     pub sent_back: BTreeSet<u32>,
 }
 
@@ -34,18 +34,19 @@ pub struct Node {
     pub suitable: bool,
 }
 
-/// The place of one instance.
+/// The placement of one instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Placement {
     /// Node of the pod.
     pub node: Option<String>,
     /// Node on which the instance last had a pod.
     pub last_node: Option<String>,
-    /// Whether the pod is on the node for which its volume was provisioned, so that the volume may be unable to leave.
+    /// Whether the pod is on the node for which its volume was provisioned. The volume may be local to that node.
     pub pinned: bool,
-    /// Whether the scheduler has refused the pod, and has ruled out a node because the volume cannot be used there.
+    /// Whether the pod is unschedulable, and the scheduler has ruled out a node because the volume cannot be used
+    /// there.
     pub held_by_volume: bool,
-    /// Whether the pod waits for a node, a volume or an image, and nothing shows that it waits in vain.
+    /// Whether the pod is `Pending` on a node, a volume or an image, with no sign that it is stuck.
     pub starting: bool,
 }
 
@@ -58,7 +59,7 @@ impl Node {
 }
 
 impl Nodes {
-    /// Returns the place of an instance.
+    /// Returns the placement of an instance.
     #[must_use]
     pub fn placement(&self, instance: &Instance) -> Option<&Placement> {
         self.placements.get(&instance.number)
@@ -82,8 +83,9 @@ impl Nodes {
         self.node_of(instance)?.zone.as_deref()
     }
 
-    /// Returns the architecture of the instances with data, preferably the primary's. MySQL clones only within one.
-    /// Returns `None` if no available node has it, as when a cluster moves to another one with its volumes.
+    /// Returns the CPU architecture of the instances with data, preferably the primary's. MySQL clones only between
+    /// servers of the same architecture. Returns `None` if no available node has it, as when a cluster moves to another
+    /// architecture with its volumes.
     #[must_use]
     pub fn architecture(&self, instances: &[Instance]) -> Option<&str> {
         let of = |instance: &Instance| {

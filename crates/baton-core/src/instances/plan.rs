@@ -1,7 +1,7 @@
 //! The planner. It compares the instances with the spec, and returns the records to persist and the steps to execute.
 //!
-//! The caller persists the records before it executes a step, and every step is idempotent. Another leader can therefore
-//! continue at any point. A plan disrupts at most one working instance.
+//! The caller persists the records before it executes a step, and every step is idempotent. A new operator leader can
+//! therefore continue at any point. A plan disrupts at most one working instance.
 
 mod faults;
 mod join;
@@ -37,17 +37,17 @@ pub enum Step {
     MarkData(u32, Version),
     /// Request this size for the claim, in bytes.
     Expand(u32, u64),
-    /// Mark the claim as retained, for this reason. It is never used again.
+    /// Mark the claim as retained, with this reason. No instance uses it again.
     RetainClaim(u32, String),
     /// Delete the claim.
     DeleteClaim(u32),
     /// Create the pod from the instance's revision.
     CreatePod(u32),
-    /// Delete the pod gracefully, for this reason.
+    /// Delete the pod gracefully, with this reason.
     DeletePod(u32, &'static str),
     /// Create the cluster's first server.
     Bootstrap(u32),
-    /// Copy this donor.
+    /// Clone this donor into the instance.
     Clone(u32, ServerAddr),
     /// Send the options of the instance's revision to its manager.
     Configure(u32),
@@ -80,7 +80,7 @@ impl Step {
 pub struct Plan {
     /// The records to persist, by instance number. An instance without a record has been removed.
     pub records: BTreeMap<u32, Record>,
-    /// The current fault of each instance that has one, including faults that usually pass.
+    /// The current fault of each instance that has one, including faults that are usually transient.
     pub faults: BTreeMap<u32, Problem>,
     /// The spec's revision, if it is accepted.
     pub target: Option<Revision>,
@@ -88,17 +88,17 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Short description of what remains to be done. `None` if the instances match the spec.
     pub progress: Option<String>,
-    /// The most important problem that does not pass by itself.
+    /// The most important problem that does not resolve itself.
     pub problem: Option<Problem>,
     /// Number of instances that match the spec.
     pub updated: usize,
-    /// The instances that must be replaced to leave their nodes.
+    /// The instances that can leave their nodes only by being replaced.
     #[doc(hidden)]
     pub moving: BTreeSet<u32>,
-    /// The instance that has had its one attempt to find a better node with its volume.
+    /// The instance that has now used its one attempt to be rescheduled to a better node with its volume.
     #[doc(hidden)]
     pub sent_back: Option<u32>,
-    /// Whether the scheduler has found no better node for a new instance either.
+    /// Whether the replacement for a crowded instance did not get a better node either.
     #[doc(hidden)]
     pub spreading_failed: bool,
 }

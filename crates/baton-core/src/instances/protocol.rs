@@ -1,7 +1,7 @@
 //! The JSON messages between the operator and an instance manager, which travel over HTTPS with mutual TLS.
 //!
-//! A pod keeps its manager when the operator is upgraded. Fields and requests may therefore only be added, and every
-//! new field needs a default.
+//! A pod keeps its old manager when the operator is upgraded. Fields and requests may therefore only be added, and
+//! every new field needs a default.
 //!
 //! Every request is idempotent and returns at once, with status 200 and the current [`Report`], unless its
 //! documentation says otherwise. A request that does not fit the current phase gets status 409 and a line of text.
@@ -42,11 +42,11 @@ pub const CONFIGURE: &str = "/configure";
 pub const ACCOUNTS: &str = "/accounts";
 /// `POST` with [`Purge`]: purges binary logs. Allowed in [`Phase::Running`].
 pub const PURGE: &str = "/purge";
-/// `POST` with [`Repair`]: starts to find and undo harmful changes. Allowed in [`Phase::Running`]. The returned report
-/// is incomplete, because the server is not queried for it.
+/// `POST` with [`Repair`]: starts a round of repairs. Allowed in [`Phase::Running`]. The returned report is incomplete,
+/// because the server is not queried for it.
 #[doc(hidden)]
 pub const REPAIR: &str = "/repair";
-/// `POST`: shuts the server down and ends the manager, as `SIGTERM` does. The kubelet of a deleted pod may hang.
+/// `POST`: shuts the server down and ends the manager, as `SIGTERM` does. It is for a deleted pod whose kubelet hangs.
 #[doc(hidden)]
 pub const STOP: &str = "/stop";
 /// `POST` with [`Export`]: exports errant transactions to the volume. Returns an [`ExportState`].
@@ -101,7 +101,7 @@ pub struct Report {
     pub restoring: Option<String>,
     /// Origin of the data directory, if this instance has restored it.
     pub restored: Option<Restored>,
-    /// Options that were taken over from a server that Baton does not run. `config` overrides those that are mutable.
+    /// Options that the data inherited from an external donor or a backup. `config` overrides those that are mutable.
     pub inherited: Config,
     /// Whether clients can write to the server.
     pub writable: bool,
@@ -112,7 +112,7 @@ pub struct Report {
     /// Warnings about the restored data.
     #[doc(hidden)]
     pub restore_notes: Vec<String>,
-    /// Whether the manager knows [`REPAIR`].
+    /// Whether the manager supports [`REPAIR`].
     #[doc(hidden)]
     pub repairs: bool,
     /// The manager's latest notices, oldest first.
@@ -136,7 +136,7 @@ pub struct Notice {
     pub message: String,
 }
 
-/// Request to find and undo the changes by SQL that make a cluster unsafe or stuck.
+/// Request to find and undo the changes that clients have made with SQL and that leave a cluster unsafe or stuck.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -29,15 +29,16 @@ pub const FIXED: &[(&str, &str)] = &[
     ("disabled_storage_engines", "MyISAM,ARCHIVE"),
 ];
 
-/// The value of `sync_relay_log` with which a manager shows that the server's relay log may have lost its end. Every
-/// executor of a failover reads it with its probes. It is close to MySQL's default, and no user would choose it.
+/// The value of `sync_relay_log` with which an instance manager signals that a power loss may have truncated the relay
+/// log. The probes before every failover read it. It is close to MySQL's default, and no user would choose it.
 #[doc(hidden)]
 pub const RELAY_LOG_IN_DOUBT: u32 = 10_007;
 
 /// Options that a user's `config` may override.
 pub const DEFAULTS: &[(&str, &str)] = &[
     ("character_set_server", "utf8mb4"),
-    // Without it, creating a trigger or a function needs SUPER. Row-based replication never runs them on a replica.
+    // Without it, creating a trigger or a function needs SUPER. It is safe, because row-based replication never runs
+    // them on a replica.
     ("loose_log_bin_trust_function_creators", "ON"),
     ("max_binlog_size", "134217728"),
     ("max_connect_errors", "1000000"),
@@ -45,7 +46,7 @@ pub const DEFAULTS: &[(&str, &str)] = &[
     ("replica_net_timeout", "5"),
     // MySQL 8.4 always works this way. Without it, a replica applies the transactions of few clients one by one.
     ("loose_binlog_transaction_dependency_tracking", "WRITESET"),
-    // Workers share their flushes, so more of them apply more transactions on a slow disk.
+    // Applier workers share their flushes through group commit, so more workers apply more transactions on a slow disk.
     ("replica_parallel_workers", "8"),
     // These threads cost more than they save, unless a server has dozens of cores.
     ("innodb_log_writer_threads", "OFF"),
@@ -116,7 +117,7 @@ const RESERVED: &[&str] = &[
     "version",
 ];
 
-/// The values in effect of some [`RESERVED`] options, and of the former names of some [`FIXED`] ones.
+/// The values that some [`RESERVED`] options, and the former names of some [`FIXED`] ones, have on every instance.
 const IMPLIED: &[(&str, &str)] = &[
     ("bind_address", "*"),
     ("binlog_format", "ROW"),
@@ -135,14 +136,14 @@ const IMPLIED: &[(&str, &str)] = &[
 const MODIFIERS: [&str; 5] = ["loose_", "skip_", "disable_", "enable_", "maximum_"];
 
 const BUFFER_POOL: &str = "innodb_buffer_pool_size";
-/// Unit of the buffer pool size. MySQL rounds up to this, and to eight times this from 1 GiB on.
+/// Unit of the buffer pool size. MySQL rounds the size up to a multiple of it, and of 8 times it from 1 GiB on.
 const CHUNK: u64 = 128 << 20;
 /// Memory that `mysqld` needs besides its buffer pool, at least.
 const OVERHEAD: u64 = 512 << 20;
 const VALUE_LEN_MAX: usize = 4096;
 
-/// Normalizes and checks a user's options, and adds a buffer pool size that fits `memory` bytes. Omits a reserved option
-/// that repeats Baton's value.
+/// Normalizes and checks a user's options, and adds a buffer pool size that fits `memory` bytes. Omits a reserved
+/// option that repeats Baton's value.
 ///
 /// # Errors
 /// Options are reserved, given twice, or have a malformed name or value. The error names all of them.
@@ -179,8 +180,8 @@ pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Optio
     Ok(config)
 }
 
-/// Limits the memory for internal temporary tables to a sixteenth of the container's `limit` in bytes, unless the user has
-/// set it. MySQL's default is at least 1 GiB, whatever the limit.
+/// Sets `temptable_max_ram` to a sixteenth of the container's memory `limit` in bytes, unless the user has set it.
+/// MySQL's default is at least 1 GiB, whatever the limit.
 #[doc(hidden)]
 pub fn bound_temporary_tables(config: &mut Config, limit: u64) {
     let (name, size) = ("temptable_max_ram", (limit / 16).clamp(16 << 20, 4 << 30));
@@ -195,7 +196,7 @@ fn is_reserved(name: &str) -> bool {
     FIXED.iter().any(|(fixed, _)| *fixed == name) || RESERVED.iter().any(matches) || unmodified.is_some_and(is_reserved)
 }
 
-/// Checks whether a reserved option has this value anyway.
+/// Checks whether `value` is the one that a reserved option already has on every instance.
 fn is_in_effect(name: &str, value: &str) -> bool {
     let canonical = |value: &str| match value.to_ascii_uppercase().as_str() {
         "1" | "TRUE" => "ON".to_owned(),

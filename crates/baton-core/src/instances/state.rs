@@ -1,5 +1,5 @@
-//! The inputs of the planner: the spec, the persisted records, and what Kubernetes, the instance managers and the engine
-//! report.
+//! The inputs of the planner: the spec, the persisted records, and what Kubernetes, the instance managers and the
+//! engine report.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,8 @@ pub struct State {
     pub retained: usize,
     /// Whether the status shows that the cluster has had a primary.
     pub had_primary: bool,
-    /// Whether the status has a set of semi-sync replicas, with which the engine can tell who has the confirmed commits.
+    /// Whether the status has a set of semi-sync replicas, from which the engine knows the servers that have every
+    /// confirmed commit.
     pub has_membership: bool,
     /// State of the cluster's switchovers.
     pub switchover: Switchover,
@@ -42,7 +43,7 @@ pub struct State {
 pub struct Spec {
     /// Desired number of instances.
     pub count: usize,
-    /// The revision that the spec describes, or why it describes none.
+    /// The revision that the spec describes, or the reason why the spec is invalid.
     pub target: Result<Revision, Problem>,
     /// Whether the cluster has no servers other than its instances.
     pub standalone: bool,
@@ -107,12 +108,12 @@ pub enum Switchover {
     Failed(String),
 }
 
-/// Part that an instance takes in the replication topology.
+/// Membership of an instance in the replication topology that the failover engine manages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Membership {
     /// The engine does not know the instance.
     Pending,
-    /// The engine attaches the instance, but does not promote it or route to it.
+    /// The engine starts replication on the instance, but does not promote it or route clients to it.
     Joining,
     /// The instance is a full member.
     Member,
@@ -123,9 +124,9 @@ pub enum Membership {
 /// The persisted state of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Part in the replication topology.
+    /// Membership in the replication topology.
     pub membership: Membership,
-    /// Name of the revision that the pod is created from. `None` for a retained claim that was just found.
+    /// Name of the revision that the pod is created from. `None` if the instance was just discovered from its claim.
     pub revision: Option<String>,
     /// Version that last ran on the volume. `None` until the instance has data.
     pub version: Option<Version>,
@@ -247,7 +248,7 @@ pub struct Server {
     /// Whether the server lacks transactions that are not in the primary's binary logs, so that only a clone can help.
     #[doc(hidden)]
     pub stale: bool,
-    /// Whether the server reports a possible loss of its relay log, and is proven to have those transactions again.
+    /// Whether the server signals a possible loss of its relay log, but has provably caught up since.
     #[doc(hidden)]
     pub recovered: bool,
     /// Whether the server is under maintenance.
@@ -307,7 +308,7 @@ impl State {
     #[must_use]
     pub fn can_spare(&self, instance: &Instance) -> bool {
         let acks = |instance: &Instance| instance.server.as_ref().is_some_and(|server| server.acks);
-        // The engine counts a replica until it has shut down.
+        // The engine counts a replica as acknowledging until it has shut down, so subtract those that are terminating.
         let ends =
             |other: &&Instance| other.number == instance.number || other.pod.as_ref().is_none_or(|it| it.deleting);
         let ending = self.instances.iter().filter(ends).filter(|other| acks(other)).count();

@@ -1,4 +1,4 @@
-//! The statements for instances and backups. All but those of the archiver need MySQL 8.0.27 or later.
+//! The SQL of the instance manager, backup Jobs and the archiver. All but the archiver's needs MySQL 8.0.27 or later.
 
 pub mod accounts;
 pub mod archive;

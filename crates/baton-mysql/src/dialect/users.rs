@@ -29,7 +29,7 @@ impl Statement {
 pub enum Needs {
     /// Privileges and their level, such as `CREATE USER ON *.*`.
     Use(String),
-    /// The same, with `GRANT OPTION`.
+    /// Privileges and their level that are needed `WITH GRANT OPTION`.
     Grant(String),
 }
 

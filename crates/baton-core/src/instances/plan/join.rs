@@ -13,16 +13,16 @@ use crate::{
     model::id::ServerAddr,
 };
 
-/// Time for which a faulty instance delays the start of a stopped cluster, in milliseconds.
+/// Time for which the start of a stopped cluster waits for a faulty instance, in milliseconds.
 const START_WAIT_MS: u64 = 30_000;
 
-/// Makes running instances known to the engine, and makes those that have caught up full members.
+/// Adds running instances to the failover engine's topology, and makes those that have caught up full members.
 pub(super) fn admit(state: &State, plan: &mut Plan) {
     if state.spec.standalone && !has_members(state) {
         return admit_all(state, plan);
     }
-    // A read-only primary needs members as semi-sync replicas. They cannot catch up before the recovery that makes it
-    // writable has started their replication.
+    // A read-only primary needs full members as semi-sync replicas before it can become writable. They cannot catch up
+    // first, because only the recovery that makes the primary writable starts their replication.
     let needed = state.spec.standalone && state.primary().is_some() && !state.is_writable();
     let ready =
         |server: &Server| server.primary || server.caught_up || needed && server.responds && server.errant.is_none();
@@ -37,23 +37,23 @@ pub(super) fn admit(state: &State, plan: &mut Plan) {
     }
 }
 
-/// Checks whether the engine knows any instance. It does not know one that leaves before it had data.
+/// Checks whether the engine knows any instance. An instance that is removed before it had data does not count.
 pub(super) fn has_members(state: &State) -> bool {
     let known =
         |instance: &Instance| instance.record.membership != Membership::Pending && instance.record.version.is_some();
     state.instances.iter().any(known)
 }
 
-/// Checks whether the server runs and its claim is marked. No client can write to a volume before that mark, so a
-/// volume that is marked as empty is safe to initialize or delete.
+/// Checks whether `mysqld` runs and the claim is annotated as having data. No client can write to a volume before that
+/// annotation, so a volume that is annotated as empty is safe to initialize or delete.
 fn is_started(instance: &Instance) -> bool {
     instance.is(Phase::Running) && instance.claim.as_ref().is_some_and(|claim| matches!(claim.data, Data::Of(_)))
 }
 
-/// Admits all instances with data in one write, so that the engine never identifies the primary from some of them.
+/// Admits all instances with data in one status update, so that the engine never picks the primary from a subset.
 ///
-/// Any of them may have the last commits. One that does not start is waited for, unless the persisted semi-sync replicas
-/// let the engine prove that it is not needed.
+/// Any of them may have the last commits. The planner therefore waits for an instance that does not start, unless the
+/// persisted set of semi-sync replicas lets the engine prove that the instance is not needed.
 fn admit_all(state: &State, plan: &mut Plan) {
     let with_data: Vec<_> = state.active().filter(|one| one.had_data() && one.claim.is_some()).collect();
     let dispensable = |instance: &Instance| state.has_membership && plan.fault_age_ms(instance) >= Some(START_WAIT_MS);
@@ -63,10 +63,10 @@ fn admit_all(state: &State, plan: &mut Plan) {
     }
 }
 
-/// Checks whether the cluster may get a first server.
+/// Checks whether the cluster may be initialized with a new first server.
 ///
 /// # Errors
-/// The cluster has had data, so that an empty server would pose as its primary.
+/// The cluster has had data, which an empty server must not replace, or the spec names existing accounts.
 pub(super) fn may_initialize(state: &State) -> Result<(), Problem> {
     if state.had_primary || state.retained > 0 || state.instances.iter().any(Instance::had_data) {
         let message = "no instance has the cluster's data, and Baton does not replace it with an empty database; \

@@ -24,13 +24,13 @@ pub(super) fn run(state: &State, plan: &mut Plan) {
         }
         let number = instance.number;
         let has_revision = plan.records.get(&number).is_some_and(|record| record.revision.is_some());
-        // A leaving instance may still be a semi-sync replica, which a failover must compare with the others.
+        // A leaving instance may still be a semi-sync replica. A failover needs its pod to compare its GTID set.
         let needed = !leaving || !state.is_writable();
         match (&instance.claim, &instance.pod) {
             (_, Some(pod)) if pod.ended && !pod.deleting => {
                 plan.steps.push(Step::DeletePod(number, "it has terminated"))
             }
-            // The kubelet stops a pod without deleting it when its node shuts down. The deletion starts a switchover.
+            // When a node shuts down, the kubelet stops the pod without deleting it. Deleting it starts a switchover.
             (_, Some(pod)) if !pod.deleting && instance.is_primary() && instance.is(Phase::Stopping) => {
                 plan.steps.push(Step::DeletePod(number, "its node is stopping it"))
             }
@@ -45,7 +45,7 @@ pub(super) fn run(state: &State, plan: &mut Plan) {
     }
 }
 
-/// Records the version that runs on the volume, in the status and on the claim, which outlives the status.
+/// Records the MySQL version of the volume's data in the status, and on the claim, which outlives the status.
 fn record_data(instance: &Instance, plan: &mut Plan) {
     let Some(version) = instance.image_version().filter(|_| instance.is(Phase::Running)) else { return };
     if let Some(record) = plan.records.get_mut(&instance.number) {
@@ -56,7 +56,8 @@ fn record_data(instance: &Instance, plan: &mut Plan) {
     }
 }
 
-/// Updates an instance without data at once, because nothing depends on it. Returns whether it is being updated.
+/// Applies the spec at once to an instance without data, because nothing depends on it. Returns whether the instance is
+/// being updated.
 fn follow_spec(state: &State, instance: &Instance, plan: &mut Plan) -> bool {
     let image = |name: &String| {
         let target = plan.target.as_ref().filter(|target| target.name == *name);
@@ -92,7 +93,7 @@ pub(super) fn stop(state: &State, plan: &mut Plan) {
     if !state.spec.standalone {
         return stop_replicas(state, plan);
     }
-    // The engine ends when the cluster has no members, so it does not take the shutdown for a failure.
+    // The engine stops once the cluster has no members. Wait for that, or it would treat the shutdown as a failure.
     let ended = state.engine.is_none();
     for instance in &state.instances {
         plan.set_membership(instance, Membership::Pending);
@@ -102,7 +103,7 @@ pub(super) fn stop(state: &State, plan: &mut Plan) {
     }
 }
 
-/// Stops the instances of a cluster that also has other servers, as far as those can do without them.
+/// Stops the instances of a cluster that also has external servers, as far as commits do not depend on them.
 fn stop_replicas(state: &State, plan: &mut Plan) {
     if let Some(primary) = state.primary_instance() {
         let name = state.name_of(primary);

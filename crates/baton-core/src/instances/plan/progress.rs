@@ -8,11 +8,12 @@ use crate::instances::{
     state::{Errant, Instance, Membership, Pod, State, Switchover},
 };
 
-/// Time after which a fault that usually passes is reported as a problem, in milliseconds.
+/// Time after which a usually transient fault is reported as a problem, in milliseconds.
 const GRACE_MS: u64 = 60_000;
-/// The same for a claim that is not bound or a pod that is not scheduled.
+/// Grace time for a claim that is not bound or a pod that is not scheduled, in milliseconds.
 const PENDING_MS: u64 = 20_000;
-/// The same while Kubernetes is starting the pod. An autoscaler, an image pull or an attachment can take minutes.
+/// Grace time while Kubernetes is starting the pod, in milliseconds. A node autoscaler, an image pull or a volume
+/// attachment can take minutes.
 const STARTING_MS: u64 = 900_000;
 
 /// Sets the plan's count of updated instances, its progress and, if there is none yet, its problem.

@@ -9,11 +9,11 @@ use crate::instances::{
 
 /// Number of retained claims up to which a replacement is not delayed.
 const RETAINED_FREELY: usize = 2;
-/// Time for which a fault that cannot pass by itself must last before the instance is replaced, in milliseconds.
+/// Time for which a permanent fault must last before the instance is replaced, in milliseconds.
 const CONFIRM_MS: u64 = 30_000;
-/// The same for a replica that lacks purged transactions. No failover is possible meanwhile.
+/// Time before a replica that lacks purged transactions is replaced, in milliseconds. It blocks failovers meanwhile.
 const STALE_MS: u64 = 5000;
-/// The same for a deleted pod that its kubelet does not stop.
+/// Time before an instance is replaced whose deleted pod the kubelet does not stop, in milliseconds.
 const HUNG_MS: u64 = 60_000;
 /// Time for comparing a running server with the primary before its claim is retained, in milliseconds.
 const COMPARE_MS: u64 = 15_000;
@@ -23,9 +23,10 @@ pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
     let Some(primary) = state.primary() else { return };
     let idle = primary.writable && plan.records.values().all(|record| record.membership != Membership::Leaving);
     // Broken replicas can keep the primary from committing, or from becoming writable, until their replacements exist.
-    // They stay until then, because `finish` needs a writable primary.
+    // They are not deleted before that, because `finish` needs a writable primary.
     let stuck = !primary.writable || primary.acking < primary.wait_count;
-    // What a read-only primary lacks may be confirmed commits, so that replica must stay promotable.
+    // Transactions that a read-only primary lacks may be confirmed commits, so a replica with them must stay
+    // promotable.
     let ahead = |instance: &Instance| !primary.writable && plan.has_fault(instance, Cause::ErrantTransactions);
     let blocks = |instance: &Instance| stuck && (state.spec.standalone && !ahead(instance) || instance.is_stale());
     let due = |instance: &&Instance| (idle || blocks(instance)) && is_broken(state, instance, plan);
@@ -41,7 +42,7 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let rebuildable = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuildable));
     // A new instance with the same revision would fail in the same way, unless that revision works elsewhere.
     let proven = state.active().any(|other| other.works() && other.record.revision == instance.record.revision);
-    // After a revert, the fault is that of the earlier revision until the pod is recreated.
+    // After the spec is reverted, the fault belongs to the earlier revision until the pod is recreated.
     let current = rollout::has_current_pod(state, instance);
     let wait_ms = match fault.cause {
         Cause::ErrantTransactions if rebuildable => patient_ms,
@@ -54,7 +55,8 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
         _ if plan.target.as_ref().is_some_and(|target| rollout::is_too_new(instance, target)) => patient_ms,
         _ => return false,
     };
-    // Another instance without data would have the same fault, unless the cause is its node or its copy of the data.
+    // Replace an instance without data only if the cause is its node or its copy of the data. Otherwise the replacement
+    // would have the same fault.
     let bound = instance.claim.as_ref().is_some_and(|claim| claim.bound);
     let local = matches!(fault.cause, Cause::Unreachable | Cause::PodNotStopped | Cause::DataLost)
         || fault.cause == Cause::Unschedulable && bound
@@ -62,8 +64,9 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
     (instance.had_data() || local) && !instance.is_primary() && !instance.is_exempt() && age_ms >= wait_ms
 }
 
-/// Returns the time for which damage to the data must last. Each replacement retains a claim, so the time grows with
-/// their number, in case the damage recurs. It does not grow while writes depend on the replacement.
+/// Returns the time for which damaged data must be reported before the instance is replaced. Each replacement retains a
+/// claim, so the time grows with the number of retained claims, in case the damage recurs. It does not grow while
+/// writes depend on the replacement.
 fn confirmation_ms(state: &State) -> u64 {
     let commits = state.primary().is_some_and(|primary| primary.writable && primary.acking >= primary.wait_count);
     let surplus = if commits { state.retained.saturating_sub(RETAINED_FREELY) } else { 0 };
@@ -77,8 +80,8 @@ pub(super) fn finish(state: &State, plan: &mut Plan) {
             // A failover promoted the instance before the engine learned that it was leaving.
             plan.set_membership(instance, Membership::Member);
         } else if !instance.had_data() || is_released(state, instance) && !awaits_comparison(instance, plan) {
-            // A claim without a record is found again as an instance, so the record stays until the claim is deleted.
-            // `revision::accept` recognizes a claim that failed to be retained.
+            // The controller would rediscover a claim without a record as an instance, so the record stays until the
+            // claim is deleted. If marking a claim as retained fails, `revision::accept` removes its instance again.
             let disposal = instance.claim.as_ref().filter(|it| !it.deleting).map(|_| dispose_of_claim(instance, plan));
             let deletes = matches!(disposal, Some(Step::DeleteClaim(_)));
             plan.steps.extend(disposal);
@@ -93,14 +96,15 @@ pub(super) fn finish(state: &State, plan: &mut Plan) {
 }
 
 /// Checks whether the engine can no longer promote the instance, and commits do not depend on it. The engine itself
-/// keeps counting an unresponsive semi-sync replica until others have its transactions.
+/// keeps an unresponsive replica in the semi-sync membership until other replicas have its transactions.
 fn is_released(state: &State, instance: &Instance) -> bool {
     let server = instance.server.as_ref();
     let released = server.is_none_or(|server| !server.responds || !server.promotable && !server.listed);
     state.is_writable() && released && state.can_spare(instance) && !instance.is_exempt()
 }
 
-/// Checks whether the next probes may show that the claim can be deleted. An old primary has not been compared yet.
+/// Checks whether to wait for the next probes, which may prove that the primary has all of the instance's transactions.
+/// A former primary, for example, has not been compared with the new one yet.
 fn awaits_comparison(instance: &Instance, plan: &Plan) -> bool {
     instance.is(Phase::Running)
         && plan.has_fault(instance, Cause::Unreachable)

@@ -11,7 +11,8 @@ use crate::{
     model::version::Version,
 };
 
-/// Sets the plan's target if the spec's revision has passed its checks, and gives that revision to retained claims.
+/// Sets the plan's target if the spec's revision has passed its checks. Also handles the instances that have a claim
+/// but no revision: each gets the target, or is removed again.
 pub(super) fn accept(state: &State, plan: &mut Plan) {
     match checked(state, plan) {
         Ok(target) => plan.target = target,
@@ -48,7 +49,8 @@ fn checked(state: &State, plan: &mut Plan) -> Result<Option<Revision>, Problem> 
     Ok(Some(Revision { version: Some(version), ..target }))
 }
 
-/// Returns the version in the target's image if a check or a server has already accepted its options.
+/// Returns the MySQL version of the target's image, if a check pod or a server has already accepted the target's
+/// options.
 fn known_version(state: &State, target: &Revision) -> Option<Version> {
     let same = |revision: &&Revision| revision.image == target.image && revision.config == target.config;
     let checked = state.revisions.values().filter(same).find_map(|revision| revision.version);
@@ -70,7 +72,8 @@ fn check_change(state: &State, target: &Revision, version: Version) -> Result<()
         let message = format!("spec.instances.config.{option} cannot change after the servers were created");
         return Err(Problem::new(Cause::InvalidConfig, message));
     }
-    // Replicas that are newer than the image are replaced by clones. Without a primary, any instance may be needed.
+    // The primary's version decides, because replicas that are newer than the image are replaced by clones. Without a
+    // primary, any instance may be needed, so the newest version decides.
     let primary = state.primary().map(|primary| primary.version);
     let newest = primary.or_else(|| with_data().filter_map(Instance::version).max());
     let oldest = with_data().filter_map(Instance::version).min();
@@ -84,7 +87,7 @@ fn check_change(state: &State, target: &Revision, version: Version) -> Result<()
     newest.into_iter().try_for_each(|from| upgrade::check_accounts(from, version, &target.config, accounts))
 }
 
-/// Returns a revision with the image of an instance's pod, which the instance's own revision may be about to replace.
+/// Returns the revision that an instance's pod was created from. It differs from the assigned one during an update.
 fn running<'a>(state: &'a State, instance: &Instance) -> Option<&'a Revision> {
     let assigned = state.revision_of(instance);
     let of_pod = |revision: &&Revision| instance.pod.as_ref().is_some_and(|pod| pod.hash == revision.pod_hash);

@@ -40,7 +40,7 @@ fn runs(instance: &Instance, revision: &Revision) -> bool {
     instance.record.revision.as_ref() == Some(&revision.name) && is_configured(instance, revision)
 }
 
-/// The same, whatever the instance's record says.
+/// Like `runs`, but ignores which revision the instance's record names.
 fn is_configured(instance: &Instance, revision: &Revision) -> bool {
     let configured = instance.report.as_ref().is_some_and(|report| {
         let rejected = report.problem.as_ref().is_some_and(|problem| problem.cause == Cause::InvalidConfig);
@@ -63,19 +63,19 @@ pub(super) fn advance(state: &State, plan: &mut Plan) {
     };
     let (mut assigned, waiting): (Vec<_>, Vec<_>) =
         state.active().filter(updatable).partition(|instance| instance.record.revision.as_ref() == Some(&target.name));
-    // A change that is reverted before it has reached the server costs nothing.
+    // If a change was reverted before it reached the server, only the record has to change.
     if let Some(instance) = waiting.iter().find(|instance| is_configured(instance, &target)) {
         return plan.set_revision(instance, &target.name);
     }
     let proven = assigned.iter().any(|instance| runs(instance, &target));
-    // Several instances are unfinished after a failover, or after a change was reverted.
+    // After a failover or a reverted change, several instances can have the revision without running it yet.
     assigned.retain(|instance| !runs(instance, &target));
     assigned.sort_by_key(|instance| order(state, instance, plan));
     if assigned.iter().any(|instance| update(state, instance, &target, plan)) {
         return;
     }
     let Some(next) = waiting.into_iter().min_by_key(|instance| order(state, instance, plan)) else { return };
-    // An unfinished instance may be waiting for a broken one that needs the revision too.
+    // An instance with an unfinished update may be waiting for a broken one that needs the revision too.
     if assigned.is_empty() || proven && !next.works() {
         assign(state, next, &target, plan);
     }
@@ -97,7 +97,8 @@ fn assign(state: &State, next: &Instance, target: &Revision, plan: &mut Plan) {
     }
 }
 
-/// Checks whether a server newer than the target's may be upgrading an instance's data. The record shows that later.
+/// Checks whether a `mysqld` newer than the target's may be upgrading an instance's data. The record shows the new
+/// version only after the upgrade.
 fn is_being_upgraded(state: &State, instance: &Instance, target: &Revision, plan: &Plan) -> bool {
     let Some(revision) = state.revision_of(instance) else { return false };
     let newer = revision.version.zip(target.version).is_some_and(|(data, server)| upgrade::is_downgrade(data, server));
@@ -113,7 +114,7 @@ fn blocks_clones(state: &State, instance: &Instance, plan: &Plan) -> bool {
 
 fn order(state: &State, instance: &Instance, plan: &Plan) -> impl Ord + use<> {
     let acks = instance.server.as_ref().is_some_and(|server| server.acks);
-    // An instance at which an earlier rollout has stopped goes first, so that failed revisions do not spread.
+    // An instance on which an earlier rollout stopped goes first, so that at most one instance has a failed revision.
     let settled = state.revision_of(instance).is_none_or(|revision| runs(instance, revision));
     (!is_down(state, instance, plan), instance.is_primary(), instance.is_exempt(), instance.works(), settled, acks)
 }
@@ -182,8 +183,8 @@ fn is_alone(state: &State) -> bool {
     state.spec.standalone && state.instances.len() == 1
 }
 
-/// Asks for a switchover to an instance that matches the spec. Returns whether there is such an instance. The engine
-/// makes its own checks, and a refusal never leads to a failover.
+/// Requests a switchover to an instance that matches the spec. Returns whether there is such an instance. The engine
+/// makes its own checks, and a refused switchover never turns into a failover.
 pub(super) fn switch_over(state: &State, plan: &mut Plan) -> bool {
     let fits = |instance: &&Instance| {
         let promotable = instance.server.as_ref().is_some_and(|server| server.promotable && !server.primary);

@@ -32,13 +32,13 @@ fn replaces(state: &State, plan: &Plan) -> bool {
     state.active().any(|instance| instance.had_data() && must_be_replaced(state, instance, plan))
 }
 
-/// Checks whether a rolling restart needs an additional instance now. Replacements come first, because they need that
-/// instance too.
+/// Checks whether a rolling restart needs a surge instance now. Pending replacements take precedence, because they use
+/// the one additional instance too.
 fn surges(state: &State, plan: &Plan) -> bool {
     let spec = &state.spec;
     let needed = spec.surge || spec.standalone && spec.acks > 0 && spec.count <= spec.acks + 1;
     let Some(target) = plan.target.as_ref().filter(|_| needed && !replaces(state, plan)) else { return false };
-    // The additional instance stays until the last restarted one works again.
+    // The surge instance stays until the last restarted instance works again.
     let surged = state.active().count() > spec.count;
     let restarts = |instance: &Instance| {
         let pending = rollout::needs_restart(instance, target) || surged && !rollout::is_updated(instance, target);
@@ -57,7 +57,7 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
     let leaving = state.active().count() < state.instances.len();
     // While a revision is being checked, it is not known whether its rollout needs the additional instance.
     let checking = plan.target.is_none() && plan.problem.is_none();
-    // A new leader learns only from a refused expansion that a claim must be replaced.
+    // A new operator leader learns that a claim must be replaced only when the API server refuses its expansion.
     let expanding = plan.steps.iter().any(|step| matches!(step, Step::Expand(..)))
         && state.instances.iter().any(|it| !it.had_data());
     if leaving || checking || expanding || state.active().count() <= state.spec.count + usize::from(surges(state, plan))
@@ -69,7 +69,7 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
     if instance.is_primary() {
         return others_work && rollout::switch_over(state, plan);
     }
-    // An instance that replaces another must work before that one goes.
+    // A replacement must work before the instance that it replaces is removed.
     let moving = |instance: &Instance| plan.moving.contains(&instance.number);
     // An instance whose node is drained may come back before its replacement works.
     let dispensable = !instance.works() && (!moving(instance) || state.active().all(|it| it.works() || moving(it)));
@@ -80,8 +80,8 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
     removable
 }
 
-/// Returns the instance to remove: one that must be replaced, or else a broken one, or else one in the fullest zone. The
-/// primary is chosen only if it must be replaced and no replica must.
+/// Returns the instance to remove: one that must be replaced, or else a broken one, or else one in the fullest zone.
+/// The primary is chosen only if it must be replaced and no replica must.
 fn least_useful<'a>(state: &'a State, plan: &Plan) -> Option<&'a Instance> {
     let zone = |instance: &'a Instance| instance.server.as_ref().and_then(|server| server.zone.as_ref());
     let replaces = state.active().any(|instance| must_be_replaced(state, instance, plan));

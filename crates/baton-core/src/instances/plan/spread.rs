@@ -1,4 +1,4 @@
-//! Moves instances off nodes that are drained or gone, and away from each other.
+//! Moves instances off nodes that are drained or gone, and spreads those that share a node or a zone.
 //!
 //! The scheduler places every pod. To move an instance, Baton deletes its pod if the volume can follow. Otherwise it
 //! adds an instance, and removes the old one once the new one works.
@@ -24,7 +24,7 @@ pub(super) fn select(state: &State, nodes: &Nodes, plan: &mut Plan) {
     }
     let Some(crowded) = crowded(state, nodes).filter(|instance| !can_be_sent_back(nodes, instance)) else { return };
     plan.spreading_failed = additional(state).is_some_and(|new| is_misplaced(state, nodes, crowded, new, plan));
-    // A donor may lag, which must not end a move that has begun.
+    // Cloning can make the donor lag. That must not cancel a move that has begun.
     if !plan.spreading_failed && (additional(state).is_some() || established(state).all(Instance::works)) {
         plan.moving.insert(crowded.number);
     }
@@ -47,7 +47,7 @@ fn available<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a S
     nodes.all.iter().filter(move |(_, node)| node.is_available() && fits(node))
 }
 
-/// Returns the available nodes that have no established instance.
+/// Returns the available nodes that run no instance, ignoring the one that is being added.
 fn free<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a String, &'a Node)> + use<'a> {
     let used: BTreeSet<_> = established(state).filter_map(|instance| nodes.name_of(instance)).collect();
     available(state, nodes).filter(move |(name, _)| !used.contains(name.as_str()))
@@ -60,11 +60,12 @@ fn has_no_spare(state: &State) -> bool {
 fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
     let has_node = available(state, nodes).next().is_some();
     let Some(home) = stranded_on(state, nodes, instance, plan) else {
-        // The disruption budget refuses the eviction of such an instance, and a pod that does not return stops writes.
+        // Without a spare instance, the PodDisruptionBudget refuses the eviction, and a pod that cannot be scheduled
+        // again stops writes. Such an instance is replaced while it still runs.
         let drained = nodes.node_of(instance).is_some_and(|node| node.draining);
         return has_node && has_no_spare(state) && (drained || would_be_stranded(state, nodes, instance, plan));
     };
-    // Without a free node, a drained one is probably being restarted.
+    // If no other node is free, the drained node is probably being restarted, so wait longer for it.
     let wait_ms = if nodes.all.contains_key(home) { state.spec.replace_after_ms } else { WAIT_MS };
     free(state, nodes).any(|(name, _)| name != home) || has_node && plan.fault_age_ms(instance) >= Some(wait_ms)
 }
@@ -77,8 +78,8 @@ fn would_be_stranded(state: &State, nodes: &Nodes, instance: &Instance, plan: &P
         && nodes.node_of(instance).is_some_and(|node| !node.suitable)
 }
 
-/// Returns the last node of an instance that cannot be scheduled, if that node is gone or takes no pods, or if it has
-/// refused this pod for some time and the volume cannot follow to another.
+/// Returns the last node of an unschedulable instance that cannot return there. Either the node is gone or accepts no
+/// pods, or it has refused this pod for some time and the volume cannot move to another node.
 fn stranded_on<'a>(state: &State, nodes: &'a Nodes, instance: &Instance, plan: &Plan) -> Option<&'a String> {
     let placement = nodes.placement(instance)?;
     let home = placement.last_node.as_ref()?;
@@ -89,13 +90,13 @@ fn stranded_on<'a>(state: &State, nodes: &'a Nodes, instance: &Instance, plan: &
     ((closed || refused) && plan.has_fault(instance, Cause::Unschedulable)).then_some(home)
 }
 
-/// Checks whether a new instance would start with this revision. With the earlier one, as during an upgrade, it would be
-/// placed by the earlier rules, and be stranded by its own update.
+/// Checks whether a new instance would start with this revision. During an upgrade it starts with the earlier one. It
+/// would then be placed by the earlier scheduling rules, and its own update would make it unschedulable.
 fn new_instance_gets(state: &State, name: Option<&String>, plan: &Plan) -> bool {
     revision::for_new_instance(state, plan).as_ref() == name
 }
 
-/// Returns the free nodes on which an instance would share less with the others than it does now.
+/// Returns the free nodes on which an instance would no longer share a node, or a zone, with another instance.
 fn better_nodes<'a>(state: &State, nodes: &'a Nodes, instance: &Instance) -> BTreeSet<&'a String> {
     let others = || established(state).filter(|other| other.number != instance.number);
     let name = nodes.name_of(instance);
@@ -107,7 +108,7 @@ fn better_nodes<'a>(state: &State, nodes: &'a Nodes, instance: &Instance) -> BTr
     better.map(|(name, _)| name).collect()
 }
 
-/// Returns the replica that should move away from another instance, preferably one whose volume can follow.
+/// Returns a replica that shares a node or a zone and has a better node. Prefers one whose volume can move.
 fn crowded<'a>(state: &'a State, nodes: &Nodes) -> Option<&'a Instance> {
     let replicas = established(state).filter(|instance| !instance.is_primary() && !instance.is_exempt());
     let crowded = replicas.filter(|instance| !better_nodes(state, nodes, instance).is_empty());
@@ -133,7 +134,7 @@ fn is_misplaced(state: &State, nodes: &Nodes, old: &Instance, new: &Instance, pl
     }
 }
 
-/// Deletes the pod of a crowded replica, so that the scheduler places it again.
+/// Deletes the pod of a replica that shares a node or a zone, so that the scheduler places it again.
 pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let steady = |instance: &Instance| instance.works() && nodes.node_of(instance).is_some_and(Node::is_available);
     let complete = state.instances.len() == state.spec.count && state.instances.iter().all(steady);
@@ -149,7 +150,8 @@ pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
     }
 }
 
-/// Removes the instances that cannot get their data where they are. Their claims are empty, so nothing is lost.
+/// Removes the instances without data whose node is down, refuses them or has the wrong CPU architecture. Their claims
+/// are empty, so nothing is lost.
 pub(super) fn abandon(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let architecture = nodes.architecture(&state.instances);
     for instance in state.active().filter(|instance| !instance.had_data()) {

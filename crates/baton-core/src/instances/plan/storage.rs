@@ -6,7 +6,7 @@ use crate::instances::{
     state::{Claim, Instance, State},
 };
 
-/// Use at which a volume grows automatically, in percent.
+/// Usage at which a volume is expanded automatically, in percent.
 const GROW_PERCENT: u32 = 80;
 /// Multiple to which an automatically grown size is rounded up, in bytes.
 const GRAIN: u64 = 64 << 20;

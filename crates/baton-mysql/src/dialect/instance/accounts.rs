@@ -1,4 +1,4 @@
-//! Statements for the manager's own account, and for the accounts that the operator generates.
+//! Statements for the instance manager's own account, and for the accounts that the operator generates.
 
 use baton_core::instances::protocol::{Account, Password};
 
@@ -13,7 +13,7 @@ pub const MANAGER: &str = "baton_manager";
 pub const FINGERPRINTS: &str = "SELECT User, User_attributes->>'$.metadata.batonFingerprint' FROM mysql.user \
     WHERE Host = '%' AND User_attributes->'$.metadata.batonFingerprint' IS NOT NULL";
 
-/// Attribute of an account that was repaired without the binary log, so that the other servers may still need the repair.
+/// Attribute that marks an account as repaired without the binary log. The other servers may still need the repair.
 pub const LOCAL: &str = "batonRepairedLocally";
 
 /// Exempts an account from the server's rules for password expiry and reuse.
@@ -23,16 +23,17 @@ const POLICY: &str = "PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE IN
 const UNLIMITED: &str = "REQUIRE NONE WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
     MAX_USER_CONNECTIONS 0";
 
-/// Selects some accounts that use `mysql_native_password`.
+/// Selects up to ten unlocked accounts that use `mysql_native_password`.
 pub const NATIVE_PASSWORDS: &str = "SELECT CONCAT(User, '@', Host) FROM mysql.user \
     WHERE plugin = 'mysql_native_password' AND account_locked = 'N' ORDER BY User, Host LIMIT 10";
 
-/// Selects some accounts that can lift a fence, apart from those of Baton and MySQL.
+/// Selects up to three accounts that can make a fenced server writable, apart from those of Baton and MySQL.
 pub const PRIVILEGED: &str = "SELECT CONCAT(User, '@', Host) FROM mysql.user WHERE User NOT REGEXP '^(baton|mysql[.])' \
     AND (User, Host) <> ('root', 'localhost') AND (Super_priv = 'Y' OR (User, Host) IN \
     (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'SYSTEM_VARIABLES_ADMIN')) ORDER BY 1 LIMIT 3";
 
-/// Selects the accounts that may stay the definers of loaded objects. Nobody else could manage the objects of an account with `SYSTEM_USER`.
+/// Selects the accounts that may stay the definers of objects in a loaded dump. Accounts with `SYSTEM_USER` are
+/// excluded, because no ordinary account could manage their objects.
 pub const DEFINERS: &str = "SELECT LOWER(CONCAT(User, '@', Host)) FROM mysql.user \
     WHERE (User, Host) NOT IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'SYSTEM_USER')";
 /// Makes the server read its grant tables again.
@@ -42,8 +43,8 @@ pub const CURRENT: &str = "CURRENT_USER()";
 
 /// Builds the statements of `--init-file` that reset the manager's account. They must run without the binary log.
 ///
-/// An export reads the binary log over TCP, where `localhost` does not match. It has a second account with few
-/// privileges.
+/// An export of errant transactions reads the binary log over TCP, where `localhost` does not match. It uses a second
+/// account at `127.0.0.1`, which has few privileges.
 pub fn reset_manager(password: &Password) -> String {
     let export = "REPLICATION SLAVE, REPLICATION CLIENT, CONNECTION_ADMIN, SYSTEM_USER";
     let reset = |(host, privileges, option)| {
@@ -56,7 +57,7 @@ pub fn reset_manager(password: &Password) -> String {
     [("localhost", "ALL", " WITH GRANT OPTION"), ("127.0.0.1", export, "")].map(reset).concat()
 }
 
-/// Builds the statements of `--init-file` that reset Baton's own accounts among `accounts` on this server alone.
+/// Builds the statements of `--init-file` that reset the operator and replication accounts on this server only.
 pub fn reset_locally(accounts: &[Account]) -> String {
     let reset = |account: &Account| {
         let attribute = format!("\"batonFingerprint\": \"{}\", \"{LOCAL}\": true", account.fingerprint);
@@ -77,7 +78,7 @@ pub fn drop_manager() -> String {
     format!("DROP USER '{MANAGER}'@'localhost', '{MANAGER}'@'127.0.0.1'")
 }
 
-/// Builds a query that returns a row if an account has the name that a generated one would have.
+/// Builds a query that returns a row if the account `user` exists at the host `%`.
 pub fn exists(user: &str) -> String {
     format!("SELECT 1 FROM mysql.user WHERE Host = '%' AND User = {}", quote(user))
 }
@@ -98,8 +99,8 @@ pub fn finish_set_up(account: &Account) -> String {
     format!("ALTER USER {} ATTRIBUTE '{{{attribute}}}'", name(account))
 }
 
-/// Builds the query for a generated account's plugin, password hash and fingerprint, whether its logins are restricted, and
-/// whether it has the attribute [`LOCAL`].
+/// Builds the query for a generated account's plugin, password hash and fingerprint, whether its logins are restricted,
+/// and whether it has the attribute [`LOCAL`].
 pub fn state(user: &str) -> String {
     format!(
         "SELECT plugin, HEX(authentication_string), User_attributes->>'$.metadata.batonFingerprint', \
@@ -110,7 +111,8 @@ pub fn state(user: &str) -> String {
     )
 }
 
-/// Builds the statements that let an account log in with its password, and set the members `attribute` of its attribute.
+/// Builds the statements that let an account log in with its password. `attribute` holds the JSON members to set in its
+/// `ATTRIBUTE`.
 fn reset_login(account: &Account, attribute: &str) -> [String; 2] {
     let (name, password) = (name(account), quote(&account.password.0));
     let attribute = format!("ATTRIBUTE '{{{attribute}}}'");

@@ -7,21 +7,21 @@ use crate::dialect::quote;
 /// Selects the server's UUID, and whether Baton runs the server.
 pub const IDENTITY: &str = "SELECT @@global.server_uuid, EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES \
     WHERE GRANTEE LIKE '''baton_manager''@%')";
-/// Selects the libraries that accounts and indexes can depend on.
+/// Selects the libraries of the active authentication and full-text parser plugins, which a replay may need.
 pub const LIBRARIES: &str = "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL \
     AND PLUGIN_STATUS = 'ACTIVE' AND PLUGIN_TYPE IN ('AUTHENTICATION', 'FTPARSER') ORDER BY 1";
 
-/// The archiver follows this server.
+/// Signals to the instance manager that an archiver follows this server.
 pub const SET_FOLLOWING: &str = "SET @baton_archiver = 'following'";
-/// The archive has every transaction of this fenced server.
+/// Signals to the instance manager that the archive has every transaction of this fenced server.
 pub const SET_DONE: &str = "SET @baton_archiver = 'done'";
 /// Selects whether an archiver follows this server, and whether one is done.
 pub const ARCHIVER: &str = "SELECT COUNT(*) > 0, IFNULL(MAX(VARIABLE_VALUE = 'done'), 0) \
     FROM performance_schema.user_variables_by_thread WHERE VARIABLE_NAME = 'baton_archiver'";
 
-/// The pod is being deleted.
+/// Signals to the archiver that the server's pod is shutting down.
 pub const SET_BEGUN: &str = "SET @baton_shutdown = 'begun'";
-/// The server is fenced, and has no replica that could take over.
+/// Signals to the archiver that the server is fenced, and has no replica that could take over.
 pub const SET_FENCED: &str = "SET @baton_shutdown = 'fenced'";
 /// Selects whether the shutdown has begun, and whether the server is fenced.
 pub const SERVER: &str = "SELECT COUNT(*) > 0, IFNULL(MAX(VARIABLE_VALUE = 'fenced'), 0) \

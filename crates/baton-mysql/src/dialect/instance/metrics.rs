@@ -7,7 +7,8 @@ pub const VARIABLES: &str = "SHOW GLOBAL VARIABLES";
 /// Lists the state of each replication channel.
 pub const CHANNELS: &str = "SHOW REPLICA STATUS";
 
-/// Queries for the compression counters. Each row has the labels, and then the values under their names.
+/// Queries for InnoDB's compression counters, each with its name in the metrics and its number of label columns. In a
+/// row, the labels come first, and the other columns are the counters.
 pub const COMPRESSION: [(&str, usize, &str); 2] = [
     (
         "innodb_cmp",

@@ -1,10 +1,11 @@
-//! Statements for a server without network and binary log, on which a backup is taken, tested or restored.
+//! Statements for the offline server, which has no network and no binary log. It opens the copy of the data when a
+//! backup is taken, tested or restored.
 
 use baton_core::model::gtid::GtidSet;
 
 use crate::dialect::quote;
 
-/// Prepares a session, which must accept whatever a table holds and has no time limit.
+/// Prepares a session that accepts any existing rows and table definitions, and has no time limits.
 pub const SESSION: &str = "SET SESSION max_execution_time = 0, sql_require_primary_key = 0, wait_timeout = 31536000, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION'";
 /// Selects whether the redo log is `ON`.
@@ -13,11 +14,11 @@ pub const REDO_LOG: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_redo_log_enabled'";
 /// Base name of the relay logs of a replay.
 pub const RELAY_LOG: &str = "relay-restore";
 
-/// Starts a channel that has only an applier on those relay logs.
+/// Starts a replication channel whose applier reads the relay logs of a replay. It has no receiver.
 pub const REPLAY_START: &str = "CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'localhost', RELAY_LOG_FILE = './relay-restore.000001', \
     RELAY_LOG_POS = 4 FOR CHANNEL 'restore'; START REPLICA SQL_THREAD FOR CHANNEL 'restore'";
 
-/// Removes that channel with its relay logs.
+/// Removes the replay's channel with its relay logs.
 pub const REPLAY_STOP: &str = "STOP REPLICA FOR CHANNEL 'restore'; RESET REPLICA ALL FOR CHANNEL 'restore'";
 
 /// Selects whether the applier runs, and whether it has nothing left to do.
@@ -38,8 +39,8 @@ pub const OTHER_TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE FROM inf
 /// Selects the schema and name of each InnoDB table.
 pub const INNODB_TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
     WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE = 'InnoDB'";
-/// The views of `information_schema` that define objects, with the columns for the schema, the name and the definition. A
-/// replay turns MEMORY into BLACKHOLE.
+/// The views of `information_schema` that define objects, with the columns for the schema, the name and the definition.
+/// BLACKHOLE counts as MEMORY, because a replay converts MEMORY tables to it.
 const DEFINITIONS: [[&str; 3]; 7] = [
     ["TABLES", "TABLE_SCHEMA, TABLE_NAME", "REPLACE(ENGINE, 'BLACKHOLE', 'MEMORY')"],
     [
@@ -77,12 +78,12 @@ pub fn definition_checksums() -> [String; DEFINITIONS.len()] {
     })
 }
 
-/// Builds the statement that reads every page of a table, whose name is quoted. Its last value is `OK` or an error.
+/// Builds `CHECK TABLE` for a quoted table name. The last value of the result is `OK` or an error.
 pub fn check(table: &str) -> String {
     format!("CHECK TABLE {table}")
 }
 
-/// Builds the statement whose last value is the checksum of a table's rows.
+/// Builds `CHECKSUM TABLE` for a quoted table name. The last value of the result is the checksum.
 pub fn checksum(table: &str) -> String {
     format!("CHECKSUM TABLE {table}")
 }

@@ -1,28 +1,28 @@
-//! The privileges of the generated accounts. MySQL's privileges differ by version, so each list is limited to those that
-//! the server has.
+//! The privileges of the generated accounts. MySQL's privileges differ by version, so each list is limited to those
+//! that the server has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_core::instances::protocol::AccountRole;
 
-/// The privileges for data and accounts, which the administrator can pass on.
+/// The privileges for data and accounts, which the administrator holds `WITH GRANT OPTION`.
 pub const DATA: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, CREATE TEMPORARY TABLES, \
     LOCK TABLES, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EXECUTE, SHOW_ROUTINE, EVENT, TRIGGER, \
     SHOW DATABASES, CREATE USER, CREATE ROLE, DROP ROLE, PROCESS, REPLICATION CLIENT, REPLICATION SLAVE, FLUSH_TABLES, \
     FLUSH_STATUS, FLUSH_USER_RESOURCES, FLUSH_OPTIMIZER_COSTS, FLUSH_PRIVILEGES, XA_RECOVER_ADMIN";
-/// The administrator's privileges over other accounts' sessions and objects. None of them reaches an account or a role with
-/// `SYSTEM_USER`. `CONNECTION_ADMIN` allows `KILL`. It also allows a login in `offline_mode`, so the fence blocks writes
-/// before it disables semi-sync.
+/// The administrator's privileges over other accounts' sessions and objects. None of them applies to an account or a
+/// role with `SYSTEM_USER`. `CONNECTION_ADMIN` allows `KILL`. It also allows a login in `offline_mode`, which is why
+/// the fence blocks writes before it disables semi-sync.
 pub const OVERSIGHT: &str = "CONNECTION_ADMIN, ROLE_ADMIN, SET_USER_ID, SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER";
 /// The privileges that lift a fence, bypass the binary log or change replication.
 pub const CONTROL: &str = "SUPER, SYSTEM_USER, SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN, REPLICATION_SLAVE_ADMIN, \
     BINLOG_ADMIN, CLONE_ADMIN, SHUTDOWN";
 /// The other privileges that Baton's own accounts use.
 pub const OPERATIONS: &str = "RELOAD, BACKUP_ADMIN, SERVICE_CONNECTION_ADMIN";
-/// The administrator cannot alter an account that has `SYSTEM_USER`.
+/// The replication account's privileges. `SYSTEM_USER` keeps the administrator from altering the account.
 pub const REPLICATION: &str = "REPLICATION SLAVE, REPLICATION CLIENT, SYSTEM_USER";
 
-/// An account's global privileges, and for each whether the account can pass it on.
+/// An account's global privileges, each with whether the account has `GRANT OPTION` for it.
 pub type Held = BTreeMap<String, bool>;
 
 /// The privileges that a server has.
@@ -38,8 +38,8 @@ impl Privileges {
         Self(rows.iter().filter_map(|row| Some(row.first()?.to_uppercase())).collect())
     }
 
-    /// Returns the statements that give the account `name` the privileges of its role. They name only what differs, because
-    /// a newer replica may not know every privilege.
+    /// Returns the statements that give the account `name` the privileges of its role. They name only the privileges
+    /// that differ, because a replica with a newer MySQL version may not know every privilege.
     pub fn changes(&self, name: &str, role: AccountRole, held: &Held) -> Vec<String> {
         let select = |lists: &[&str], keep: &dyn Fn(Option<bool>) -> bool| {
             let all = lists.iter().flat_map(|list| list.split(", "));
@@ -68,7 +68,8 @@ impl Privileges {
     }
 }
 
-/// Returns the statement that gives one of Baton's own accounts its privileges on every version.
+/// Returns a `GRANT` for the operator or the replication account that works on every version. `None` for the
+/// administrator.
 pub fn grant_all(name: &str, role: AccountRole) -> Option<String> {
     match role {
         AccountRole::Operator => Some(format!("GRANT ALL ON *.* TO {name} WITH GRANT OPTION")),

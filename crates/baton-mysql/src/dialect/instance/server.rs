@@ -20,12 +20,13 @@ pub const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VA
     VARIABLE_VALUE < @@global.rpl_semi_sync_source_wait_for_replica_count)) = 2 FROM performance_schema.global_status \
     WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_source_clients')";
 
-/// Selects whether an account statement holds the lock that every login needs.
+/// Selects whether an account statement holds the ACL cache lock, which every login needs.
 pub const LOGINS_WAIT: &str = "SELECT COUNT(*) > 0 FROM performance_schema.metadata_locks \
     WHERE OBJECT_TYPE = 'ACL CACHE' AND LOCK_TYPE = 'EXCLUSIVE' AND LOCK_STATUS = 'GRANTED'";
 
-/// Removes the plugins that the option file loads from those that a donor had installed. If the donor had the semi-sync
-/// plugins under their old names, neither those nor the new ones load until the next start.
+/// Deletes from `mysql.plugin` the plugins that the option file loads, because a clone copies its donor's entries. If
+/// the donor had the semi-sync plugins under their old names, neither the old nor the new ones load until the next
+/// start.
 pub const UNINSTALL_PLUGINS: &str = "DELETE FROM mysql.plugin WHERE name IN ('clone', 'rpl_semi_sync_master', \
     'rpl_semi_sync_slave', 'rpl_semi_sync_source', 'rpl_semi_sync_replica');\n";
 
@@ -33,10 +34,10 @@ pub const UNINSTALL_PLUGINS: &str = "DELETE FROM mysql.plugin WHERE name IN ('cl
 pub const ACTIVE_PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_STATUS = 'ACTIVE' \
     AND PLUGIN_NAME IN ('clone', 'rpl_semi_sync_source', 'rpl_semi_sync_replica')";
 
-/// Selects the sessions of all clients but this one, including replicas.
+/// Selects the IDs of all client sessions, including those of replicas, except the current one.
 pub const CLIENTS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads WHERE TYPE = 'FOREGROUND' \
     AND CONNECTION_TYPE IS NOT NULL AND PROCESSLIST_ID <> CONNECTION_ID()";
-/// Disconnects the clients that are not administrators, without confirming their commits (M3).
+/// Disconnects the clients without `CONNECTION_ADMIN`, and confirms none of their waiting commits (M3).
 pub const GO_OFFLINE: &str = "SET GLOBAL offline_mode = ON";
 /// Blocks all writes. It succeeds only when no commit waits for an ACK (M4).
 pub const BLOCK_WRITES: &str = "SET GLOBAL super_read_only = ON";
@@ -55,9 +56,9 @@ pub const RELOAD_TLS: &str = "ALTER INSTANCE RELOAD TLS";
 pub const REOPEN_SLOW_LOG: &str = "FLUSH LOCAL SLOW LOGS";
 /// Reopens the general log.
 pub const REOPEN_GENERAL_LOG: &str = "FLUSH LOCAL GENERAL LOGS";
-/// Precedes the output of `mysql_tzinfo_to_sql`.
+/// Runs before the output of `mysql_tzinfo_to_sql`.
 pub const BEGIN_TIME_ZONES: &str = "USE mysql";
-/// Follows that output.
+/// Runs after the output of `mysql_tzinfo_to_sql`.
 pub const END_TIME_ZONES: &str = "COMMIT";
 /// Selects the server's UUID.
 pub const UUID: &str = "SELECT @@server_uuid";

@@ -15,7 +15,7 @@ pub const VOLATILE: &str = "SELECT /*+ MAX_EXECUTION_TIME(120000) */ TABLE_SCHEM
     OR TABLE_NAME IN ('_baton_innodb_copy', '_baton_memory_original')) AND TABLE_TYPE = 'BASE TABLE' \
     AND TABLE_SCHEMA <> 'mysql' LIMIT 100";
 
-/// The session must accept whatever the table holds, and must not make clients queue behind its lock for long.
+/// Prepares a session that accepts any existing rows, and does not make clients queue behind its lock request for long.
 const SESSION: &str = "SET SESSION lock_wait_timeout = 1, sql_require_primary_key = 0, information_schema_stats_expiry = 0, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION'";
 
@@ -73,7 +73,7 @@ impl Table {
         format!("SHOW CREATE TABLE {}", self.quoted())
     }
 
-    /// Builds a query that returns a row if the table has a trigger or a check.
+    /// Builds a query that returns a row if the table has a trigger or a `CHECK` constraint.
     pub fn dependents(&self) -> String {
         format!(
             "SELECT 1 FROM information_schema.TRIGGERS {} UNION \
@@ -96,7 +96,8 @@ impl Table {
     /// Builds the statements that create an empty copy and lock both tables. The table is unlocked for a moment.
     pub fn create_copy(&self) -> String {
         let [name, copy, original] = self.names();
-        // With GTIDs, MySQL refuses to lock a MEMORY table together with an InnoDB table, so the copy changes its engine later.
+        // With GTIDs, MySQL refuses to lock a MEMORY table together with an InnoDB table. The copy therefore starts as
+        // MEMORY, and is converted later.
         format!(
             "UNLOCK TABLES; DROP TABLE IF EXISTS {copy}, {original}; CREATE TABLE {copy} LIKE {name}; \
              LOCK TABLES {name} WRITE, {copy} WRITE"
@@ -107,7 +108,8 @@ impl Table {
     pub fn replace_by_copy(&self, columns: &[String], next_id: &str) -> String {
         let [name, copy, original] = self.names();
         let columns = Vec::from_iter(columns.iter().map(|column| identifier(column))).join(", ");
-        // While a MEMORY table is locked too, MySQL logs the rows in a way that replicas skip silently.
+        // Convert the original first. While a MEMORY table is locked too, MySQL logs the rows of the `INSERT` in a way
+        // that replicas skip silently.
         format!(
             "ALTER TABLE {name} {INNODB}; ALTER TABLE {copy} {INNODB}, AUTO_INCREMENT = {next_id}; \
              INSERT INTO {copy} ({columns}) SELECT {columns} FROM {name}; \

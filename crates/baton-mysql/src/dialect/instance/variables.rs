@@ -10,17 +10,17 @@ pub fn show(name: &str) -> String {
     format!("SHOW GLOBAL VARIABLES LIKE {}", quote(name))
 }
 
-/// Builds the query for the values of variables that Baton names.
+/// Builds the query for the values of global variables. The names are not quoted, so they must not come from a user.
 pub fn select(names: &[&str]) -> String {
     format!("SELECT {}", Vec::from_iter(names.iter().map(|name| format!("@@global.{name}"))).join(", "))
 }
 
-/// Builds the statement that sets a variable that Baton names. `value` is an SQL expression.
+/// Builds `SET GLOBAL`. `name` is not quoted, so it must not come from a user. `value` is an SQL expression.
 pub fn set(name: &str, value: &str) -> String {
     format!("SET GLOBAL {name} = {value}")
 }
 
-/// A global variable that a user names.
+/// A global variable whose name comes from a user, and is therefore quoted.
 #[derive(Debug)]
 pub struct Variable(String);
 
@@ -40,7 +40,7 @@ impl Variable {
         format!("SET {} = {value}", self.0)
     }
 
-    /// Builds the statement that copies the value to the session.
+    /// Builds the statement that saves the current value in a user variable.
     pub fn save(&self) -> String {
         format!("SET @baton_before = {}", self.0)
     }
@@ -61,7 +61,7 @@ pub fn literal(name: &str, value: &str) -> String {
     match value.to_ascii_uppercase().as_str() {
         "TRUE" => quote("ON"),
         "FALSE" => quote("OFF"),
-        // `SET` changes only the flags that it names, while a start begins with the defaults.
+        // `SET` changes only the flags that it names, whereas a value in the option file starts from the defaults.
         upper if name == "optimizer_switch" && !upper.contains("DEFAULT") && !upper.is_empty() => {
             quote(&format!("default,{value}"))
         }

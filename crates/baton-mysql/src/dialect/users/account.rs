@@ -56,7 +56,8 @@ pub fn create(account: &str, password: &SecretString, requires_tls: bool, max_co
     with_password("CREATE", account, password, &format!("{tls}{}", limit.unwrap_or_default()))
 }
 
-/// Builds the statement that changes the password. With `retains`, the current one stays valid as the secondary password.
+/// Builds the statement that changes the password. With `retains`, the current one stays valid as the secondary
+/// password.
 pub fn set_password(account: &str, password: &SecretString, retains: bool) -> Statement {
     with_password("ALTER", account, password, if retains { " RETAIN CURRENT PASSWORD" } else { "" })
 }

@@ -12,8 +12,8 @@ pub fn state(name: &str) -> String {
     )
 }
 
-/// Builds the statement that alters a database if it `exists`, and otherwise creates it. `defaults` holds the character set
-/// and the collation.
+/// Builds the statement that alters a database if it `exists`, and otherwise creates it. `defaults` holds the character
+/// set and the collation.
 pub fn define(name: &str, exists: bool, defaults: [Option<&str>; 2]) -> Statement {
     let options = ["CHARACTER SET", "COLLATE"].into_iter().zip(defaults);
     let options: String = options.filter_map(|(option, value)| Some(format!(" {option} {}", quote(value?)))).collect();
@@ -21,8 +21,8 @@ pub fn define(name: &str, exists: bool, defaults: [Option<&str>; 2]) -> Statemen
     Statement::new(format!("{verb} DATABASE {}{options}", identifier(name)), needs())
 }
 
-/// Builds the statement that drops a database. It has `IF EXISTS`, because a query would not show a database on which Baton
-/// has no privileges.
+/// Builds the statement that drops a database. It uses `IF EXISTS` instead of a check, because a query would not show a
+/// database on which Baton has no privileges.
 pub fn remove(name: &str) -> Statement {
     Statement::new(format!("DROP DATABASE IF EXISTS {}", identifier(name)), needs())
 }

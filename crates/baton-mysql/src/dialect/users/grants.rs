@@ -89,8 +89,8 @@ pub fn changes(account: &str, held: &Grants, wanted: &Grants) -> Vec<Statement> 
     statements
 }
 
-/// Builds a query for each view of `information_schema` that lists grants, with the first word of the view's name. A row has
-/// the database, the table, the column, the privilege, and `YES` if the account can pass it on.
+/// Builds a query for each view of `information_schema` that lists grants, with the first word of the view's name. A
+/// row has the database, the table, the column, the privilege, and `YES` if the account has `GRANT OPTION`.
 pub fn in_views(user: &str, host: &str) -> [(&'static str, String); 4] {
     let grantee = quote(&format!("'{user}'@'{host}'"));
     let views = [
@@ -128,7 +128,8 @@ pub fn roles(user: &str, host: &str) -> String {
     format!("SELECT FROM_USER, FROM_HOST FROM mysql.role_edges WHERE TO_USER = {user} AND TO_HOST = {host}")
 }
 
-/// Builds the query for the user and host of all grants with this user name, and of the anonymous user's database grants.
+/// Builds the query for the user and host of all grants with this user name, and of the anonymous user's database
+/// grants.
 pub fn grantees(user: &str) -> String {
     // The grant tables can have rows for which no account exists, and MySQL applies those too.
     let tables = ["user", "db", "tables_priv", "procs_priv", "proxies_priv"];

@@ -1,4 +1,5 @@
-//! A model of the engine. Like the real one, it knows only the instances that the status admits, and learns of changes late.
+//! A model of the failover engine. Like the real one, it knows only the instances that the status admits, and learns of
+//! changes late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use crate::{
     model::id::ServerAddr,
 };
 
-/// Ticks after which a user makes a primary writable that a damaged instance keeps read-only.
+/// Ticks after which a simulated user makes the primary writable, if a damaged instance keeps it read-only.
 const USER_TICKS: u64 = 120;
 
 #[derive(Debug, Clone, Default)]

@@ -57,7 +57,7 @@ impl World {
         }
     }
 
-    /// A revision with which no server has run may replace the revision of one instance with data.
+    /// Checks that a revision with which no server has run is assigned to at most one instance with data.
     fn check_unproven_revisions(&self, state: &State) {
         let Some(target) = self.plan.target.as_ref().filter(|target| !self.proven.contains(&target.name)) else {
             return;

@@ -10,7 +10,8 @@ use crate::instances::{
     state::{Data, Instance, Membership, State},
 };
 
-/// Returns a cluster with one instance on each of the nodes in `placed`. The nodes `a`, `b` and `c` have their own zones.
+/// Returns a cluster with one instance on each of the nodes in `placed`. The nodes `a`, `b` and `c` have their own
+/// zones.
 fn cluster(placed: &[&str]) -> (State, Nodes) {
     let mut world = World::new(placed.len(), "8.4.2", 1);
     world.settle();

@@ -227,7 +227,7 @@ fn upgrade_completes_after_the_primary_crashes_at_any_moment() {
     }
 }
 
-/// A change that cannot work, the cause that it is reported with, and the restarts that it costs with its revert.
+/// An invalid spec change, the cause that is reported for it, and the restarts that the change and its revert cost.
 type Mistake = (fn(&mut World), Cause, usize);
 
 const MISTAKES: [Mistake; 4] = [
