@@ -41,7 +41,7 @@ mod status;
 mod steps;
 mod support;
 mod switchover;
-mod template;
+pub(super) mod template;
 mod upkeep;
 mod warnings;
 

@@ -9,7 +9,7 @@ use k8s_openapi::{
         batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule},
         core::v1::{
             Container, ContainerPort, EphemeralVolumeSource, LocalObjectReference, PersistentVolumeClaimSpec,
-            PersistentVolumeClaimTemplate, PodSecurityContext, PodSpec, PodTemplateSpec, SecurityContext, Volume,
+            PersistentVolumeClaimTemplate, PodSpec, PodTemplateSpec, SecurityContext, Volume,
             VolumeResourceRequirements,
         },
     },
@@ -34,7 +34,7 @@ use crate::{
         quantity::Quantity,
     },
     backup::{plan::Target, protocol::Sources},
-    controllers::instances::{InstanceSettings, containers},
+    controllers::instances::{InstanceSettings, containers, template},
     core::instances::{protocol::CONTROL_PORT, settings},
     k8s::jobs::{
         self,
@@ -252,14 +252,14 @@ impl Builder<'_> {
         container.volume_mounts.get_or_insert_default().push(mount("manager-tls", "/etc/baton/manager-tls", false));
         volumes.push(secret_volume("manager-tls", &secret_name(&self.cluster.name_any())));
         let secrets = self.settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
-        let context = given.security_context.filter(|context| *context != PodSecurityContext::default());
+        let context = template::pod_context(containers::pod_context(self.settings), given.security_context);
         let mut pod = PodSpec {
             containers: vec![container],
             volumes: Some(volumes),
             image_pull_secrets: Some(given.image_pull_secrets.into_iter().flatten().chain(secrets).collect()),
             node_selector: given.node_selector,
             tolerations: given.tolerations,
-            security_context: context.or_else(|| Some(containers::pod_context(self.settings))),
+            security_context: Some(context),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             ..PodSpec::default()
@@ -300,6 +300,18 @@ mod tests {
         let spec = cluster.spec.backup.as_ref().unwrap();
         let builder = Builder { cluster: &cluster, spec, settings: &settings, options: None };
         json!(builder.job(&backup, None, &sources, Timestamp::UNIX_EPOCH))
+    }
+
+    #[test]
+    fn partial_security_context_of_the_template_keeps_the_restricted_defaults() {
+        let template = json!({ "spec": { "containers": [], "securityContext": { "fsGroup": 7 } } }).to_string();
+        let revision =
+            json!({ "name": "a", "podHash": "", "image": "mysql:9.7", "resources": {}, "podTemplate": template });
+        let rollout =
+            json!({ "count": 1, "ready": "", "updated": 1, "selector": "", "lastNumber": 1, "revisions": [revision] });
+        let context =
+            job(&json!({ "status": { "rollout": rollout } }))["spec"]["template"]["spec"]["securityContext"].take();
+        assert_eq!(json!([context["fsGroup"], context["runAsUser"], context["runAsNonRoot"]]), json!([7, 999, true]));
     }
 
     #[test]

@@ -56,7 +56,7 @@ pub(super) fn ignored(given: &Container) -> Vec<String> {
 }
 
 /// Overrides Baton's security context of the pod with the fields that the template sets.
-pub(super) fn pod_context(mut own: PodSecurityContext, given: Option<PodSecurityContext>) -> PodSecurityContext {
+pub(crate) fn pod_context(mut own: PodSecurityContext, given: Option<PodSecurityContext>) -> PodSecurityContext {
     // The API server fills in an empty security context in a PodTemplate.
     let Some(given) = given.filter(|context| *context != PodSecurityContext::default()) else { return own };
     // The template may change the user ID that owns the files, so the kubelet must check the ownership of all of them.
