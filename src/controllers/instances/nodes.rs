@@ -52,7 +52,7 @@ pub(super) fn for_planner(listed: &[Node], pod: &PodSpec) -> BTreeMap<String, no
             architecture: node.labels().get(LABEL_ARCHITECTURE).cloned().filter(|_| !chooses_architecture(pod)),
             ready: conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True"),
             draining: repelling.iter().any(|key| DRAIN_TAINTS.contains(key)),
-            suitable: repelling.is_empty() && selects(pod, node.labels()),
+            suitable: repelling.is_empty() && selects(pod, node),
         }
     };
     listed.iter().map(|node| (node.name_any(), reduce(node))).collect()
@@ -80,9 +80,9 @@ fn chooses_architecture(pod: &PodSpec) -> bool {
 
 /// Evaluates the node selector and the required node affinity. `Gt` and `Lt` are treated as `Exists`, which leaves the
 /// comparison to the scheduler.
-fn selects(pod: &PodSpec, labels: &BTreeMap<String, String>) -> bool {
-    let meets = |requirement: &NodeSelectorRequirement| {
-        let value = labels.get(&requirement.key);
+fn selects(pod: &PodSpec, node: &Node) -> bool {
+    let labels = node.labels();
+    let meets = |requirement: &NodeSelectorRequirement, value: Option<&String>| {
         let listed = value.is_some_and(|value| requirement.values.iter().flatten().any(|it| it == value));
         match requirement.operator.as_str() {
             "In" => listed,
@@ -91,9 +91,14 @@ fn selects(pod: &PodSpec, labels: &BTreeMap<String, String>) -> bool {
             _ => value.is_some(),
         }
     };
+    // `metadata.name` is the only field that Kubernetes allows in `matchFields`.
+    let matches = |term: &NodeSelectorTerm| {
+        term.match_expressions.iter().flatten().all(|it| meets(it, labels.get(&it.key)))
+            && term.match_fields.iter().flatten().all(|it| meets(it, node.metadata.name.as_ref()))
+    };
     let terms = required_terms(pod);
     pod.node_selector.iter().flatten().all(|(key, value)| labels.get(key) == Some(value))
-        && (terms.is_empty() || terms.iter().any(|term| term.match_expressions.iter().flatten().all(meets)))
+        && (terms.is_empty() || terms.iter().any(matches))
 }
 
 #[cfg(test)]
@@ -120,6 +125,16 @@ mod tests {
         assert!(!reduce(&taint("dedicated"), tolerating("web")).is_available());
         assert!(!reduce(&taint("dedicated"), json!({})).draining);
         assert!(DRAIN_TAINTS.iter().all(|key| reduce(&taint(key), json!({})).draining));
+    }
+
+    #[test]
+    fn affinity_can_name_nodes() {
+        let suits = |name: &str| {
+            let term = json!({ "matchFields": [{ "key": "metadata.name", "operator": "In", "values": [name] }] });
+            let required = json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [term] } });
+            reduce(&Value::Null, json!({ "affinity": { "nodeAffinity": required } })).suitable
+        };
+        assert!(suits("a") && !suits("b"));
     }
 
     #[test]
