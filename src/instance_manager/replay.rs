@@ -14,6 +14,9 @@ use crate::{
     },
 };
 
+/// The start of the error message of [`compare`].
+pub(super) const WRONG_GTIDS: &str = "the restored server's GTID set is not the planned one";
+
 /// The errors of a full volume, and of too little memory.
 const LOCAL_ERRORS: [&str; 8] = ["3", "1021", "1030", "1037", "1038", "1041", "1114", "1206"];
 
@@ -117,9 +120,7 @@ pub(super) fn compare(executed: &GtidSet, planned: &GtidSet) -> Result<()> {
     let (missing, extra) = (planned.subtract(executed), executed.subtract(planned));
     match missing.is_empty() && extra.is_empty() {
         true => Ok(()),
-        false => Err(Kind::LocalFailure.error(format!(
-            "the restored server's GTID set is not the planned one (missing: '{missing}', extra: '{extra}')"
-        ))),
+        false => Err(Kind::LocalFailure.error(format!("{WRONG_GTIDS} (missing: '{missing}', extra: '{extra}')"))),
     }
 }
 

@@ -21,6 +21,7 @@ use crate::{
     instance_manager::{
         assemble::{self, Assembly},
         engines,
+        replay::WRONG_GTIDS,
     },
 };
 
@@ -148,14 +149,15 @@ impl Test<'_> {
                 return Err(error);
             }
             manager.progress.step(if checks { "checking the tables" } else { "comparing the tables" });
-            match Box::pin(Contents::read(assembly.server().await?, checks, &manager.progress)).await {
-                Err(error) => Err(self.reject(plan, error).await),
-                contents => contents,
-            }
+            Box::pin(Contents::read(assembly.server().await?, checks, &manager.progress)).await
         };
         let contents = Box::pin(read).await;
         assembly.discard().await;
         self.measured.units_per_second = assembly.rate().or(self.measured.units_per_second);
+        let contents = match contents {
+            Err(error) if proves_damage(&error) => Err(self.reject(plan, error).await),
+            contents => contents,
+        };
         Ok((contents?, assembly.gtids.subtract(&backup.gtids).count()))
     }
 
@@ -173,5 +175,29 @@ impl Test<'_> {
     async fn record_break(&self, plan: &Plan, reason: &str) -> Result<()> {
         let finding = Finding::Break { before: format!("{}.", plan.backup.id), after: plan.backup.time, only_on: None };
         finding.store(&self.job.repository, reason).await
+    }
+}
+
+/// Checks whether a failure of the restored server lies in the backup's data. A start can also fail for a lack of memory or
+/// for an option, and a backup can be unusable for only one target.
+fn proves_damage(error: &Error) -> bool {
+    let signs = ["corrupt", "check table", &WRONG_GTIDS.to_lowercase()];
+    error.kind == Kind::BackupUnusable && signs.iter().any(|sign| error.message.to_lowercase().contains(sign))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_damaged_data_rejects_a_backup() {
+        let rejects = |message: &str| proves_damage(&Kind::BackupUnusable.error(message));
+        assert!(rejects("mysqld failed to start: Database page corruption on disk"));
+        assert!(rejects("CHECK TABLE `a`.`b` failed: error") && rejects(WRONG_GTIDS));
+        assert!(
+            !rejects("mysqld failed to start: unknown variable")
+                && !rejects("the backup has transactions from after the target")
+        );
+        assert!(!proves_damage(&Kind::LocalFailure.error(WRONG_GTIDS)));
     }
 }
