@@ -9,7 +9,7 @@ use super::{
     Settings, files,
     manager::Manager,
     options::{self, CHARACTER_SET, COLLATION},
-    paths,
+    paths, power,
 };
 use crate::{
     core::instances::{
@@ -118,7 +118,8 @@ async fn set_all(manager: &Manager, live: &mut Config, wanted: &Config) -> Resul
     for _ in 0..2 {
         rejected.clear();
         for name in names {
-            match set(&mut sql, &name, wanted).await? {
+            let deferred = power::defers(manager.settings.volume(), &name);
+            match if deferred { Outcome::Applied } else { set(&mut sql, &name, wanted).await? } {
                 Outcome::Applied => *live = with_values_of(live, wanted, [&name]),
                 Outcome::NeedsRestart => {}
                 Outcome::Rejected(why) => drop(rejected.insert(name, why)),

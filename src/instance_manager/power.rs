@@ -65,6 +65,11 @@ pub(super) fn options(live: &Config, in_doubt: bool) -> Config {
     options
 }
 
+/// Checks whether a change of this option would erase the signal of a power loss. [`clear`] then applies it later.
+pub(super) fn defers(volume: Volume<'_>, option: &str) -> bool {
+    super::options::strict(option) == VARIABLE && volume.doubt_marker().exists()
+}
+
 /// Removes the marker of a power loss, and restores `sync_relay_log` on the running server.
 pub(super) async fn clear(manager: &Manager) -> Result<(), SqlError> {
     let marker = manager.settings.volume().doubt_marker();
@@ -96,5 +101,14 @@ mod tests {
         assert!(begin(false), "a power loss");
         end(volume).unwrap();
         assert!(begin(false), "a restart before the server has caught up");
+    }
+
+    #[test]
+    fn change_of_sync_relay_log_waits_while_the_relay_log_is_in_doubt() {
+        let folder = crate::testing::folder::Folder::new().unwrap();
+        let volume = Volume(folder.path());
+        assert!(!defers(volume, "sync_relay_log"));
+        fs::write(volume.doubt_marker(), "").unwrap();
+        assert!(defers(volume, "loose_sync_relay_log") && !defers(volume, "max_connections"));
     }
 }
