@@ -37,6 +37,12 @@ pub(super) async fn convert_all(manager: &Manager, tables: Vec<Table>) -> Result
     for table in tables {
         if let Some(statement) = table.drop_leftover() {
             manager.connect().await?.execute(&statement).await?;
+            let message = format!(
+                "the conversion of a MEMORY table in {} was interrupted; compare its rows on the replicas that have restarted \
+                 since it was filled",
+                table.schema
+            );
+            manager.notice("TableConverted", printable::line(&message));
             continue;
         }
         let shown = printable::line(&format!("the {} table {}.{}", table.engine, table.schema, table.name));
