@@ -28,8 +28,14 @@ impl Scratch {
     /// Deletes what earlier attempts have left on the volume, and initializes and starts a server.
     pub(super) async fn start(settings: &Settings, options: Config) -> Result<Self, Problem> {
         let (image, volume) = (&settings.image, settings.volume());
-        let leftovers =
-            [volume.scratch(), volume.partial_clone(), volume.inherited(), volume.restored(), volume.reset_marker()];
+        let leftovers = [
+            volume.scratch(),
+            volume.partial_clone(),
+            volume.inherited(),
+            volume.restored(),
+            volume.restore_notes(),
+            volume.reset_marker(),
+        ];
         files::blocking(move || leftovers.iter().try_for_each(|path| files::remove(path)))
             .await
             .map_err(files::problem)?;
