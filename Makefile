@@ -1,13 +1,16 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-nodes bench-http clean-cluster
+.PHONY: help demo demo-web demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-nodes bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale, update and restore it under writers (root)
 	dev/demo.sh
+
+demo-web: ## Serve the web page of the running demo at http://localhost:3000, or on PORT
+	dev/demo/web.sh $(PORT)
 
 demo-down: ## Remove everything that the demo made
 	dev/demo-down.sh
@@ -21,7 +24,7 @@ test-fast: ## Run the tests that need no server and no root
 test: ## Run the gate: linters, and the tests on real servers and Kubernetes (root, Debian 12)
 	dev/test.sh
 
-test-all: ## Run the gate, all tests of instances, the version matrix, GitOps tools, installs, the upgrade and a release rehearsal
+test-all: ## Run the gate, all tests of instances, the version matrix, GitOps tools, the static build, installs, upgrades and a release rehearsal
 	dev/test.sh --all
 
 simulate: ## Simulate SEEDS failovers, 1000 by default, each with its own faults (minutes)

@@ -12,9 +12,10 @@ stall_limit() {
 # wait_until WHAT PROGRESS COMMAND...: runs COMMAND until it succeeds. Returns 1 if progress stalls.
 #
 # PROGRESS is a command without arguments that prints the current state, one fact per line. Only a line that it has not
-# printed before counts as progress, so a crash loop does not extend the wait. The last new line is shown to the user.
+# printed before counts as progress, so a crash loop does not extend the wait. The user sees the last new line that matches the
+# regular expression in the variable `topic`, by default any.
 wait_until() {
-  local what=$1 progress=$2 began=$SECONDS checked=$SECONDS advanced=$SECONDS shown=$SECONDS latest='' line
+  local what=$1 progress=$2 began=$SECONDS checked=$SECONDS advanced=$SECONDS shown=$SECONDS latest='' news='' line
   local -A seen=()
   shift 2
   until "$@"; do
@@ -24,15 +25,16 @@ wait_until() {
     while IFS= read -r line; do
       if [ -n "$line" ] && [ -z "${seen[$line]:-}" ]; then
         seen[$line]=1 latest=$line advanced=$SECONDS
+        [[ ! $line =~ ${topic:-.} ]] || news=$line
       fi
     done < <("$progress" 2>/dev/null || true)
     if [ $((SECONDS - advanced)) -ge "$(stall_limit)" ]; then
       say "error: no progress for $((SECONDS - advanced)) s while waiting for $what${latest:+; last change: $latest}"
       return 1
     fi
-    if [ "$advanced" -gt "$shown" ] || [ $((SECONDS - shown)) -ge 30 ]; then
-      say "  waiting for $what ($((SECONDS - began)) s)${latest:+: ${latest:0:140}}"
-      shown=$SECONDS
+    if [ -n "$news" ] || [ $((SECONDS - shown)) -ge 30 ]; then
+      say "  waiting for $what ($((SECONDS - began)) s)${news:+: ${news:0:140}}"
+      shown=$SECONDS news=''
     fi
   done
 }

@@ -11,8 +11,8 @@ kube patch mysqlcluster "$cluster" --type merge --patch '{"spec": {"backup": {"v
 restorable() { shop | jq -e '.status.backup.recoverable // [] | any(.until == null)' >/dev/null; }
 backup_progress() {
   progress
-  kube get mysqlbackups --output json | jq -r '.items[].status.message // empty'
+  kube get mysqlbackups --output json | jq -r '.items[] | select(.status.message) | "MysqlBackup \(.metadata.name): \(.status.message)"'
 }
-wait_until "the first backup" backup_progress restorable || die "for details, run: dev/kubectl -n $demo describe mysqlbackups"
+topic=^MysqlBackup wait_until "the first backup" backup_progress restorable || die "for details, run: dev/kubectl -n $demo describe mysqlbackups"
 kube get mysqlbackups >&2
 end_step

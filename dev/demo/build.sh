@@ -1,14 +1,24 @@
 #!/bin/bash
-# Builds the operator and the demo's clients in one release build, except those that BATON_BINARY and BATON_WRITERS_BINARY
-# provide. The feature `writers` adds only the clients; `testing` would put failpoints into the operator.
+# Builds the operator and the demo's clients into FOLDER, except those that BATON_BINARY and BATON_WRITERS_BINARY provide.
+#
+# The build is unoptimized, so that it is quick and `make test` can reuse its dependencies. The feature `writers` adds only
+# the clients; `testing` would put failpoints into the operator.
+#
+# usage: dev/demo/build.sh FOLDER
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-targets=()
-[ -n "${BATON_BINARY:-}" ] || targets+=(--bin baton)
-[ -n "${BATON_WRITERS_BINARY:-}" ] || targets+=(--bin baton-writers)
-[ "${#targets[@]}" -gt 0 ] || exit 0
-step "compiling Baton (the first build takes about 15 min on 2 cores)" "$BATON_RUN/demo/build.log" \
-  cargo build --release --locked --features writers "${targets[@]}"
+programs=()
+[ -n "${BATON_BINARY:-}" ] || programs+=(baton)
+[ -n "${BATON_WRITERS_BINARY:-}" ] || programs+=(baton-writers)
+[ "${#programs[@]}" -gt 0 ] || exit 0
+
+# These settings affect only Baton's own crates, which the tests compile again with other features anyway.
+quick=(--config profile.dev.debug=false --config profile.dev.incremental=false
+  --config profile.dev.package.baton-core.opt-level=0 --config profile.dev.package.baton-engine.opt-level=0)
+step "compiling Baton (about 6 min on 2 cores the first time)" "$BATON_RUN/demo/build.log" \
+  cargo build --locked --features writers "${quick[@]}" "${programs[@]/#/--bin=}"
+# The next build of the tests replaces the programs in the target folder.
+for program in "${programs[@]}"; do install -D "${CARGO_TARGET_DIR:-target}/debug/$program" "$1/$program"; done

@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 # The image keeps its name when its content changes; this annotation forces new pods.
-content="$(basename "$(dirname "$("$BATON_ROOT/dev/images/build.sh" baton)")")"
+content="$(basename "$(dirname "$(with_programs "$BATON_ROOT/dev/images/build.sh" baton)")")"
 
 # owner: which release the custom resource definitions belong to, if any.
 owner() {
@@ -27,5 +27,5 @@ install() {
 }
 
 step "installing Baton with Helm" "$results/install.log" install
-await "the operator's pods" "dev/kubectl -n $demo describe pods" rolled_out deployment "$release"
+topic="^$release-" await "the operator's pods" "dev/kubectl -n $demo describe pods" rolled_out deployment "$release"
 kube get deployment "$release" >&2

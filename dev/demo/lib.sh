@@ -15,6 +15,11 @@ here="$BATON_ROOT/dev/demo"
 series="${BATON_DEMO_MYSQL:-$(command -v micromamba >/dev/null && echo 8.4 || echo 9.7)}"
 export demo release cluster results here series
 
+# with_programs COMMAND...: runs COMMAND with the programs of the demo's build, unless the user has named others.
+with_programs() {
+  BATON_BINARY="${BATON_BINARY:-$results/bin/baton}" BATON_WRITERS_BINARY="${BATON_WRITERS_BINARY:-$results/bin/baton-writers}" "$@"
+}
+
 # kubectl: a single call that hangs must not block a wait forever.
 kubectl() { timeout --foreground "$(stall_limit)" kubectl "$@"; }
 kube() { kubectl --namespace "$demo" "$@"; }
@@ -27,8 +32,9 @@ progress() {
     (.rollout.progress // empty), (.lastFailover // empty | "MysqlFailover \(.record) is \(.phase)")'
 }
 
-# await WHAT HINT COMMAND...: waits until COMMAND succeeds. If progress stalls, ends the script and suggests the command HINT.
-await() { wait_until "$1" progress "${@:3}" || die "for details, run: $2"; }
+# [topic=PATTERN] await WHAT HINT COMMAND...: waits until COMMAND succeeds, and shows the changes that match PATTERN. If
+# progress stalls, ends the script and suggests the command HINT.
+await() { topic=${topic:-^$} wait_until "$1" progress "${@:3}" || die "for details, run: $2"; }
 
 # gone KIND NAME: the object does not exist.
 gone() {
@@ -39,7 +45,7 @@ gone() {
 # delete KIND NAME [OPTION...]: deletes the object if it exists, and waits until it is gone.
 delete() {
   kube delete "$@" --ignore-not-found --wait=false >/dev/null
-  await "the removal of $1 $2" "dev/kubectl -n $demo describe $1 $2" gone "$1" "$2"
+  topic="^$2" await "the removal of $1 $2" "dev/kubectl -n $demo describe $1 $2" gone "$1" "$2"
 }
 
 # rolled_out KIND NAME: all pods of the Deployment or StatefulSet are up to date and ready.

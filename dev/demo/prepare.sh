@@ -23,7 +23,7 @@ done
   die "CONTEXT needs a registry that the cluster can pull from; set IMAGES=registry.example/path"
 
 # The build gets its own process group, so that a failure or Ctrl-C here can stop all of it.
-setsid "$dev/demo/build.sh" </dev/null &
+setsid "$dev/demo/build.sh" "$results/bin" </dev/null &
 build=$!
 trap 'kill -- "-$build" 2>/dev/null || true' EXIT
 
@@ -32,4 +32,4 @@ trap 'kill -- "-$build" 2>/dev/null || true' EXIT
 "$dev/images/load.sh" "$image"
 wait "$build" || die "the build of Baton failed; see $BATON_RUN/demo/build.log"
 trap - EXIT
-"$dev/images/load.sh" baton writers
+with_programs "$dev/images/load.sh" baton writers

@@ -7,4 +7,4 @@ set -euo pipefail
 say "- starting 8 writers that connect through the Service $cluster with the Secret orders-db ..."
 delete pod writers
 manifest "$here/writers.yaml" | kube apply --server-side --filename - >/dev/null
-await "the first 200 rows" "dev/kubectl -n $demo logs writers" confirmed_more_than 200
+topic=^writers await "the first 200 rows" "dev/kubectl -n $demo logs writers" confirmed_more_than 200
