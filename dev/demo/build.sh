@@ -18,7 +18,7 @@ programs=()
 # These settings affect only Baton's own crates, which the tests compile again with other features anyway.
 quick=(--config profile.dev.debug=false --config profile.dev.incremental=false
   --config profile.dev.package.baton-core.opt-level=0 --config profile.dev.package.baton-engine.opt-level=0)
-step "compiling Baton (about 6 min on 2 cores the first time)" "$BATON_RUN/demo/build.log" \
+step "compiling Baton (about 7 min on 2 cores the first time)" "$BATON_RUN/demo/build.log" \
   cargo build --locked --features writers "${quick[@]}" "${programs[@]/#/--bin=}"
 # The next build of the tests replaces the programs in the target folder.
 for program in "${programs[@]}"; do install -D "${CARGO_TARGET_DIR:-target}/debug/$program" "$1/$program"; done
