@@ -2,9 +2,9 @@
 //! that stopped without an error of their own, repoint replicas whose source does not receive the primary's writes, and
 //! make writable replicas read-only.
 //!
-//! Repairs have the lowest priority. They never touch a server under maintenance, an old primary, or a server with
-//! errant transactions. The number of attempts is limited, so a thread that a user keeps stopping eventually stays
-//! stopped.
+//! Repairs have the lowest priority. They never touch a server under maintenance, a server with errant transactions, or
+//! an existing server that the last failover has replaced. The number of attempts is limited, so a thread that a user
+//! keeps stopping eventually stays stopped.
 
 pub mod attempts;
 
@@ -52,7 +52,13 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
     };
     for (addr, state) in snapshot.servers.iter().filter(|(addr, _)| enabled(addr)) {
         let Some(seen) = state.answering().filter(|seen| !seen.channels.is_empty()) else { continue };
-        let old = last.is_some_and(|record| record.phase.promoted() && record.old_primary == *addr);
+        // Housekeeping makes an old primary a replica. After a switchover, or on an instance, it is then like any other.
+        let follows = |channel: &Channel| snapshot.source_of(channel) == Some(primary.0);
+        let rejoined = seen.channels.iter().any(follows) && !seen.settings.offline_mode;
+        let old = last.is_some_and(|record| {
+            let ordinary = rejoined && (record.cause.is_switchover() || policy.is_instance(addr));
+            record.phase.promoted() && record.old_primary == *addr && !ordinary
+        });
         if addr == primary.0 || old || policy.exclusion_reason(addr).is_some() || errant(state, primary.1) {
             continue;
         }
@@ -294,5 +300,7 @@ mod tests {
         let snapshot = cluster.look();
         assert!(find(&snapshot, &Topology::of(&snapshot), &spec, Some(&record)).due.is_empty());
         assert_eq!(find(&snapshot, &Topology::of(&snapshot), &spec, None).due.len(), 1);
+        record.cause.analysis = crate::failover::recovery::SWITCHOVER.to_owned();
+        assert_eq!(find(&snapshot, &Topology::of(&snapshot), &spec, Some(&record)).due.len(), 1, "after a switchover");
     }
 }
