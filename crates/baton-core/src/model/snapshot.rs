@@ -10,6 +10,7 @@ pub mod lost_transactions;
 mod recreated;
 pub mod scope;
 mod scoping;
+mod skipped;
 mod source_test;
 mod stall;
 #[cfg(test)]
@@ -97,6 +98,10 @@ pub struct ServerState {
     /// The start of the server's source test. `None` if it has none, or had it at its first probe already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_test: Option<TestStart>,
+    /// Older transactions of the primary that this replica lacks, although it has received the newest ones.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    pub skipped: GtidSet,
 }
 
 /// The reachability of a server according to its latest probe.
@@ -317,7 +322,10 @@ impl Snapshot {
         }
         match responded && self.primary.is_some() {
             true if self.primary.as_ref() == Some(addr) => self.compare_with_primary(addr),
-            true => self.note_unsafe_writes(addr),
+            true => {
+                self.note_unsafe_writes(addr);
+                self.note_skipped(addr);
+            }
             false => {}
         }
     }

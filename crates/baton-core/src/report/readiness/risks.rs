@@ -35,6 +35,7 @@ impl Plan<'_> {
         let checks = [
             (Reason::Locked, Self::locked as fn(&Self) -> Option<String>),
             (Reason::CandidateStale, Self::stale),
+            (Reason::ReplicaCannotFollow, Self::skipped),
             (Reason::MissingRights, Self::missing_rights),
             (Reason::ReplicaCannotFollow, Self::stranded),
             (Reason::TooManyConnections, Self::full),
@@ -87,6 +88,16 @@ impl Plan<'_> {
                  transaction since then; repair its replication"
             )
         })
+    }
+
+    fn skipped(&self) -> Option<String> {
+        let has_skipped =
+            |addr: &&ServerAddr| self.snapshot.servers.get(*addr).is_some_and(|it| !it.skipped.is_empty());
+        let addr = self.replicas.keys().find(has_skipped)?;
+        Some(format!(
+            "{addr} lacks older transactions of the primary, although it has received the newest ones; it probably has the \
+             server_id of the server that wrote them; rebuild it from a copy of the primary"
+        ))
     }
 
     fn missing_rights(&self) -> Option<String> {
