@@ -6,16 +6,20 @@ use std::{fmt::Debug, time::Duration};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, PostParams},
-    core::NamespaceResourceScope,
+    core::{NamespaceResourceScope, ObjectMeta},
     runtime::wait::await_condition,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{sleep, timeout};
 
-use super::deadline::call;
-use crate::api::{
-    MysqlFailover, MysqlFailoverSpec, MysqlOperation, MysqlOperationSpec, MysqlSwitchover, MysqlSwitchoverSpec,
-    mysql_failover::status::FailoverPhase, mysql_operation::OperationPhase, mysql_switchover::SwitchoverPhase,
+use super::{apply::owned_by, deadline::call};
+use crate::{
+    api::{
+        MysqlCluster, MysqlFailover, MysqlFailoverSpec, MysqlOperation, MysqlOperationSpec, MysqlSwitchover,
+        MysqlSwitchoverSpec, mysql_failover::status::FailoverPhase, mysql_operation::OperationPhase,
+        mysql_switchover::SwitchoverPhase,
+    },
+    core::model::id::ClusterKey,
 };
 
 /// Longest wait for a request to finish. The request continues after the caller has stopped waiting.
@@ -97,11 +101,22 @@ pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec)
     if succeeded { Ok(finished) } else { Err(failure_message(finished.status.and_then(|status| status.message))) }
 }
 
+/// Makes a request with a generated name a dependent of its cluster. Otherwise it would outlive the cluster, and its epoch and
+/// cooldown would apply to a later cluster with the same name.
+pub(crate) fn with_owner<K: Resource>(mut request: K, cluster: &ObjectMeta) -> K {
+    let key = ClusterKey {
+        namespace: cluster.namespace.clone().unwrap_or_default(),
+        name: cluster.name.clone().unwrap_or_default(),
+    };
+    request.meta_mut().owner_references = cluster.uid.as_deref().map(|uid| vec![owned_by(&key, uid)]);
+    request
+}
+
 fn failure_message(message: Option<String>) -> String {
     message.unwrap_or_else(|| "the request did not succeed, and its status gives no reason".to_owned())
 }
 
-/// Creates `object` with a generated name and watches it until `is_finished` returns true.
+/// Creates `object` with a generated name and watches it until `is_finished` returns true. `prefix` is the name of its cluster.
 async fn create_and_wait<K>(
     client: &Client,
     namespace: &str,
@@ -120,6 +135,11 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     (object.meta_mut().name, object.meta_mut().generate_name) = (None, Some(format!("{prefix}-api-")));
+    // If the cluster cannot be read, the request is still created, and the operator answers it.
+    let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
+    if let Ok(cluster) = call("read the MysqlCluster", clusters.get_metadata(prefix)).await {
+        object = with_owner(object, &cluster.metadata);
+    }
     let created = call("create the resource for the request", api.create(&PostParams::default(), &object)).await;
     let (kind, name) = (K::kind(&()), created.map_err(|error| error.to_string())?.name_any());
     let finished = async {

@@ -17,6 +17,7 @@ use crate::{
             status::{FailoverPhase, StepStatus},
         },
     },
+    k8s::requests::with_owner,
     render::{cluster::condition, command, pods::PodNames, record, times},
 };
 
@@ -66,7 +67,7 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
         }
     }
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let wanted = object(args, candidate, gone, &session.user().await);
+    let wanted = with_owner(object(args, candidate, gone, &session.user().await), &cluster.metadata);
     let created = api_call("create the MysqlFailover", session.access.api().create(&params, &wanted)).await?;
     let name = created.name_any();
     let detach_hint = format!(

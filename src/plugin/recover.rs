@@ -23,6 +23,7 @@ use crate::{
         model::{gtid::GtidSet, id::ServerAddr},
         report::prediction::OperatorResponse,
     },
+    k8s::requests::with_owner,
     render::{command, pods::PodNames},
 };
 
@@ -85,7 +86,7 @@ pub(crate) async fn run(session: &mut Session, args: &RecoverArgs) -> Result<Com
         session.note("canceled; no recovery was requested")?;
         return Ok(CommandOutcome::Refused);
     }
-    let outcome = submit(session, args, &request, &pods).await?;
+    let outcome = submit(session, args, &with_owner(request, &cluster.metadata), &pods).await?;
     if outcome == CommandOutcome::Done && args.wait.wait && !plan.loss.is_empty() {
         print_progress(session, !args.output.is_text(), &text::discarded_data(&cluster))?;
     }

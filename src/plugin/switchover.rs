@@ -16,6 +16,7 @@ use crate::{
         common::Duration,
         mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
+    k8s::requests::with_owner,
     render::{pods::PodNames, record, times},
 };
 
@@ -49,7 +50,7 @@ pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<Command
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
     let to = args.to.as_ref().map(|to| resolve::server(&cluster, &pods, to)).transpose()?;
-    let wanted = object(args, to, session.user().await);
+    let wanted = with_owner(object(args, to, session.user().await), &cluster.metadata);
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let created = api_call("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
     let name = created.name_any();

@@ -80,5 +80,6 @@ async fn failover_is_created_only_after_confirmation() {
     let created = server.object("mysqlfailovers", "prod", NAME).unwrap();
     let cause = json!({ "analysis": "Forced", "reason": "failing disk (ada)" });
     assert_eq!((&created["spec"]["cause"], &created["spec"]["skipHooks"]), (&cause, &json!(true)));
+    assert_eq!(created["metadata"]["ownerReferences"][0]["uid"], "u", "the record must not outlive its cluster");
     assert_eq!(created["spec"]["goneServers"], json!(["db-3:3306"]));
 }
