@@ -90,8 +90,9 @@ fn rebuild(version: Version, server: &ServerAddr, primary: &ServerAddr) -> Strin
     match version.flavor {
         Flavor::MySql if version.has_clone() => format!(
             "{discards}. The donor needs the clone plugin too, and may also be a replica of the same \
-             version. Run on {server}: SET GLOBAL offline_mode = ON; SET GLOBAL read_only = ON; SET \
-             GLOBAL super_read_only = OFF; INSTALL PLUGIN clone SONAME 'mysql_clone.so'; SET GLOBAL \
+             version. Omit INSTALL PLUGIN if it is loaded. Run on {server}: SET GLOBAL offline_mode = ON; \
+             SET GLOBAL read_only = ON; SET GLOBAL super_read_only = OFF; \
+             INSTALL PLUGIN clone SONAME 'mysql_clone.so'; SET GLOBAL \
              clone_valid_donor_list = '{donor}'; CLONE INSTANCE FROM 'USER'@'{host}':{port} IDENTIFIED \
              BY 'PASSWORD';",
             donor = format_args!("{}:{}", primary.host(), primary.port()),
