@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the GitOps support: the examples match the schemas of Argo CD and Flux, Argo CD's Lua health check returns the
-# expected results, and Kustomize builds the expected objects.
+# expected results, Kustomize builds the expected objects, and the chart quotes every namespace.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
@@ -19,3 +19,8 @@ checks="$("$kubectl" kustomize manifests/gitops/argocd | grep -c 'baton.dev_Mysq
 # Argo CD takes what has no status for healthy.
 [ "$checks" = "$(grep -l 'subresources:' crds/*.yaml | wc -l)" ] ||
   die "manifests/gitops/argocd has $checks health checks: one for each resource with a status is needed"
+
+# Without quotes, YAML reads a namespace whose name has only digits as a number.
+rendered="$("$(dev/kubernetes/build.sh helm)/helm" template baton charts/baton --namespace 123 --set-string 'namespaces={123}' \
+  --set instances.enabled=true,backups.enabled=true,users.enabled=true,networkPolicy.enabled=true,metrics.podMonitor.enabled=true)"
+! grep -E '(: |- |\[)123]?$' <<<"$rendered" || die "the chart does not quote a namespace"

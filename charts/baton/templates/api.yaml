@@ -5,7 +5,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "baton.fullname" $ }}-api
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" $ | nindent 4 }}
   {{- with .service.annotations }}
@@ -40,6 +40,6 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" $ }}
-    namespace: {{ $.Release.Namespace }}
+    namespace: {{ $.Release.Namespace | toYaml }}
 {{- end }}
 {{- end }}

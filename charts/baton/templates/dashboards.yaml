@@ -8,7 +8,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "baton.fullname" $root }}-dashboard-{{ base $path | trimSuffix ".json" | trimPrefix "baton-" }}
-  namespace: {{ $settings.namespace | default $root.Release.Namespace }}
+  namespace: {{ $settings.namespace | default $root.Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
     {{- toYaml $settings.labels | nindent 4 }}

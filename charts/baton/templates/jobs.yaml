@@ -10,7 +10,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $account }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 ---
@@ -20,7 +20,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 rules:
@@ -30,7 +30,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 roleRef:
@@ -40,13 +40,13 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $account }}
-    namespace: {{ . }}
+    namespace: {{ . | toYaml }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-create
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 rules:
@@ -70,7 +70,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-create
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 roleRef:
@@ -80,7 +80,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" $root }}
-    namespace: {{ $root.Release.Namespace }}
+    namespace: {{ $root.Release.Namespace | toYaml }}
 ---
 {{- end }}
 {{- end }}

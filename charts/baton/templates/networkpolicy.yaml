@@ -5,7 +5,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "baton.fullname" $ }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" $ | nindent 4 }}
 spec:
@@ -74,7 +74,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "baton.fullname" $ }}-hooks
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $ | nindent 4 }}
 spec:

@@ -4,7 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "baton.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" . | nindent 4 }}
     {{- with .Values.metrics.podMonitor.labels }}
@@ -26,7 +26,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "baton.fullname" . }}-instances
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" . | nindent 4 }}
     {{- with .Values.metrics.instancesMonitor.labels }}

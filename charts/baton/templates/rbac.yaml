@@ -25,7 +25,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" . }}
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | toYaml }}
 ---
 {{- end }}
 {{- range .Values.namespaces }}
@@ -33,7 +33,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 rules:
@@ -43,7 +43,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 roleRef:
@@ -53,7 +53,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" $root }}
-    namespace: {{ $root.Release.Namespace }}
+    namespace: {{ $root.Release.Namespace | toYaml }}
 ---
 {{- end }}
 {{- if and .Values.rbac.nodes .Values.rbac.clusterWide }}
@@ -81,12 +81,12 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" . }}
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | toYaml }}
   {{- if .Values.jobs.enabled }}
   {{- range (include "baton.jobNamespaces" . | fromJson).names }}
   - kind: ServiceAccount
     name: {{ $root.Values.jobs.serviceAccount.name }}
-    namespace: {{ . }}
+    namespace: {{ . | toYaml }}
   {{- end }}
   {{- end }}
 ---
@@ -95,7 +95,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" . | nindent 4 }}
 rules:
@@ -127,7 +127,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "baton.labels" . | nindent 4 }}
 roleRef:
@@ -137,5 +137,5 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" . }}
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | toYaml }}
 {{- end }}
