@@ -19,6 +19,7 @@ pub mod maintenance;
 pub mod output;
 pub mod pause;
 pub(crate) mod port_forward;
+pub(crate) mod presence;
 mod reader;
 pub(crate) mod recover;
 mod redact;

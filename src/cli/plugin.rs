@@ -19,8 +19,8 @@ use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
     Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, backup, doctor, explain, failover, history,
-    load, logs, maintenance, pause, port_forward, recover, report, restore, rollout, simulate, sql, status, switchover,
-    topology,
+    load, logs, maintenance, pause, port_forward, presence, recover, report, restore, rollout, simulate, sql, status,
+    switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -71,12 +71,23 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
     let target = Target { kubeconfig, context, namespace };
     let outcome = runtime.block_on(async {
         let access = Access::new(target.clone()).await?;
-        Box::pin(command(&mut Session { access, terminal: terminal() }, &target, plugin.command)).await
+        let mut session = Session { access, terminal: terminal() };
+        let shows_status =
+            matches!(plugin.command, Command::Status(_) | Command::Explain { .. } | Command::Doctor { .. });
+        let outcome = Box::pin(command(&mut session, &target, plugin.command)).await?;
+        if shows_status {
+            presence::warn_without_operator(&mut session).await?;
+        }
+        Ok(outcome)
     });
     match outcome {
         Ok(ended) => ExitCode::from(ended.code()),
         // The reader closed the pipe, as `head` does. That is not an error.
         Err(PluginError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        // A missing object has its own error. This is the API server's answer for a kind that it does not have.
+        Err(PluginError::Call(error)) if error.is_not_found() && error.to_string().contains("page not found") => {
+            fail(&format!("{error}; Baton's CRDs are missing, so check the context, or install Baton"), 1)
+        }
         Err(error) => fail(&error.to_string(), error.code()),
     }
 }

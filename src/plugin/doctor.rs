@@ -51,6 +51,9 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
 
 /// Returns the text report for one cluster, and `true` if the cluster has no problems.
 fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, bool) {
+    if cluster.status.is_none() {
+        return (super::status::headline(cluster, pods), false);
+    }
     let found = by_code(cluster).map(|group| finding(group, pods, now));
     let conditions = failed_conditions(cluster).map(|failed| {
         format!(
@@ -192,6 +195,12 @@ mod tests {
         set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
         let (text, _) = examine(&cluster(blocked), &PodNames::default(), now());
         assert_eq!(text, "shop:\n  FailoverReady is False (NoCandidate):\n    no replica can become the primary\n");
+    }
+
+    #[test]
+    fn cluster_that_no_operator_has_seen_does_not_pass() {
+        let (text, passed) = examine(&MysqlCluster { status: None, ..cluster(healthy()) }, &PodNames::default(), now());
+        assert!(!passed && text.contains("watches this namespace"), "{text}");
     }
 
     #[test]

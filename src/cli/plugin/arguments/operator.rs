@@ -20,7 +20,7 @@ pub(in crate::cli::plugin) struct Operator {
     #[arg(
         long,
         value_name = "SELECTOR",
-        default_value = "app.kubernetes.io/name=baton,app.kubernetes.io/component=operator"
+        default_value = crate::plugin::presence::SELECTOR
     )]
     operator_selector: String,
 }
