@@ -1,16 +1,13 @@
 //! Upgrades an installation of release 0b8b100 with Helm, while it runs a cluster with backups under writers.
 
-use baton::{
-    api::mysql_cluster::instances::names::ANNOTATION_RESTART,
-    testing::storage::{KEY, Storage},
-};
+use baton::api::mysql_cluster::instances::names::ANNOTATION_RESTART;
 use serde_json::json;
 
 use crate::{
-    backups::{NODE, find_drop, is_protected, repository},
+    backups::{find_drop, is_protected},
     fixture::{
         Cluster, OPERATOR_NAMESPACE,
-        commands::{RUNTIME, path, run},
+        commands::{path, run},
         small_spec, stays, text,
     },
 };
@@ -22,13 +19,12 @@ fn manager_image(cluster: &Cluster, instance: &str) -> String {
 #[test]
 #[ignore = "needs the released commit: dev/test.sh upgrade_instances"]
 fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
-    let storage = RUNTIME.block_on(Storage::start_at(NODE)).unwrap();
-    storage.bucket("backups").unwrap();
     let cluster = Cluster::start("released", &json!({}));
     cluster.case("the release backs the cluster up");
-    let mut backup = repository(&cluster, &storage, KEY);
-    backup["archive"] = json!({ "interval": "2s" });
-    cluster.patch(&json!({ "backup": backup }));
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
+    let volume = json!({ "claimName": "backups" });
+    cluster.patch(&json!({ "backup": { "volume": volume, "archive": { "interval": "2s" } } }));
     cluster.wait("an open range", is_protected);
     assert_eq!(manager_image(&cluster, "shop-1"), "localhost/baton:released");
 
@@ -37,10 +33,8 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     let upgrade =
         ["upgrade", "baton", &path("charts/baton"), "--namespace", OPERATOR_NAMESPACE, "--reset-then-reuse-values"];
     run("helm", &[&upgrade[..], &["--set=image.tag=dev", "--wait", "--timeout=240s"]].concat(), "");
-    cluster.wait_equal("the archiver's image", &json!("localhost/baton:dev"), || {
-        cluster.get("deployments", "shop-archiver").unwrap()["spec"]["template"]["spec"]["containers"][0]["image"]
-            .take()
-    });
+    let image = ["get", "deployment", "shop-archiver", "--output=jsonpath={.spec.template.spec.containers[0].image}"];
+    cluster.wait_equal("the archiver's image", &"localhost/baton:dev".to_owned(), || cluster.kubectl(&image));
     cluster.settle();
     stays(|| assert_eq!((cluster.processes(), cluster.primary()), (processes.clone(), primary.clone())));
     cluster.writes();
@@ -59,15 +53,13 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     cluster.writes();
     cluster.stop_writers();
     cluster.sql(&cluster.primary(), "DROP TABLE app.writes");
-    let (drop, load) = (find_drop(&cluster, "app.writes"), cluster.take_load());
-    cluster.kubectl(&["delete", "namespace", &cluster.namespace]);
-    let restored = Cluster::namespace("restored");
+    let (drop, history) = (find_drop(&cluster, "app.writes"), cluster.status()["backup"]["history"].take());
+    cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]);
+    cluster.kubectl(&["delete", "pvc", "--selector=mysql.baton.dev/instance"]);
     let mut spec = small_spec(&json!({ "count": 1 }));
-    spec["restore"] = repository(&restored, &storage, KEY);
-    spec["restore"]["to"] = json!({ "beforeGtid": drop });
-    restored.create(&spec);
-    restored.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
-    restored.settle();
-    restored.give_load(load);
-    restored.assert_no_row_is_lost();
+    spec["restore"] = json!({ "volume": volume, "history": history, "to": { "beforeGtid": drop } });
+    cluster.create(&spec);
+    cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
+    cluster.settle();
+    cluster.assert_no_row_is_lost();
 }
