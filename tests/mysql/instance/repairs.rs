@@ -143,7 +143,10 @@ async fn tables_and_variables_are_repaired(pod: &Pod) {
             .await,
         "InnoDB"
     );
-    pod.sql("SET GLOBAL sync_binlog = 0, GLOBAL binlog_format = STATEMENT").await;
+    // One at a time, because a round that is already running may have checked the first variable.
+    pod.sql("SET GLOBAL sync_binlog = 0").await;
+    repairs(pod, "sync_binlog from 0").await;
+    pod.sql("SET GLOBAL binlog_format = STATEMENT").await;
     repairs(pod, "binlog_format from STATEMENT").await;
     assert_eq!(pod.sql("SELECT @@global.sync_binlog, @@global.binlog_format").await, "1 ROW");
 }
