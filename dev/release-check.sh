@@ -10,6 +10,8 @@ cosign="$(dev/conda/fetch.sh cosign)/cosign"
 crane="$(dev/conda/fetch.sh crane)/crane"
 helm="$(dev/kubernetes/build.sh helm)/helm"
 
+# The loop below can read the file before the background process has created it.
+touch "$work/registry"
 "$crane" registry serve --address 127.0.0.1:0 >"$work/registry" 2>&1 &
 registry=$!
 trap 'kill "$registry"; rm -rf "$work"' EXIT
