@@ -24,6 +24,27 @@ metadata:
         },
         {
           "apiVersion": "mysql.baton.dev/v1alpha1",
+          "kind": "MysqlBackup",
+          "metadata": {
+            "name": "shop-before-migration"
+          },
+          "spec": {
+            "clusterName": "shop"
+          }
+        },
+        {
+          "apiVersion": "mysql.baton.dev/v1alpha1",
+          "kind": "MysqlBackupSchedule",
+          "metadata": {
+            "name": "shop-nightly"
+          },
+          "spec": {
+            "clusterName": "shop",
+            "schedule": "0 2 * * *"
+          }
+        },
+        {
+          "apiVersion": "mysql.baton.dev/v1alpha1",
           "kind": "MysqlDatabase",
           "metadata": {
             "name": "orders"

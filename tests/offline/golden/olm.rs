@@ -9,8 +9,18 @@ use super::page;
 
 const FOLDER: &str = "manifests/olm";
 /// One valid example of each kind, which OLM consoles offer as a template.
-const EXAMPLES: [&str; 8] =
-    ["smallest", "databases", "failover-forced", "fleets", "operations", "registrations", "switchover", "users"];
+const EXAMPLES: [&str; 10] = [
+    "smallest",
+    "backup",
+    "backup-schedule",
+    "databases",
+    "failover-forced",
+    "fleets",
+    "operations",
+    "registrations",
+    "switchover",
+    "users",
+];
 /// Kinds that are copied into the bundle. Kinds that OLM rejects or creates itself are omitted, including the
 /// NetworkPolicy and the admission policies.
 const AS_THEY_ARE: [&str; 3] = ["ClusterRole", "PodDisruptionBudget", "Service"];
@@ -164,6 +174,15 @@ fn the_bundle_can_be_installed() {
         assert_eq!(crate::schema::broken(&example, None), Vec::<String>::new());
     }
     assert!(bundle.iter().all(|object| object["metadata"]["namespace"].is_null()));
+}
+
+#[test]
+fn every_kind_has_an_example() {
+    let examples = version(&chart())["metadata"]["annotations"]["alm-examples"].as_str().unwrap().to_owned();
+    for crd in crds::definitions().unwrap() {
+        let kind = crd.spec.names.kind;
+        assert!(examples.contains(&format!(r#""kind": "{kind}""#)), "add a {kind} to EXAMPLES");
+    }
 }
 
 #[test]
